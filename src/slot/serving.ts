@@ -142,8 +142,8 @@ export class Serving<R, S extends ServedSlot> {
       return request.done({ kind: 'refused', why: 'moved' });
     const { outstandingRequestsMax } = this.parts.settings;
     const isFull = this.requests.outstanding + this.lockQueue.size >= outstandingRequestsMax;
-    // All those may be waiting for the keys of this unit.
-    if (isFull && this.lockQueue.unitFreedBy(request.group) === undefined) {
+    // A unit's last step gets in beyond the bound: all that fills the slot may be waiting for its keys.
+    if (isFull && !this.lockQueue.freesKeys(request.group)) {
       return request.done({ kind: 'refused', why: 'busy' });
     }
     if (request.kind === 'write' && this.isTried(request)) return;

@@ -173,6 +173,27 @@ test('a slot that is full of requests for locked keys still lets the unit let go
   assert.deepEqual(answersOf(group).slice(1), ['set k 1 -> ok', 'set k 2 -> ok', 'set k 3 -> ok']);
 });
 
+test('repetitions of a last step do not pile up beyond the bound at a new leader that has not applied all', async () => {
+  const group = new Group(3, { ...SETTINGS, outstandingRequestsMax: 1 });
+  const first = await group.elect();
+  group.ask(first, 'write', LOCK, { session: 'unit' });
+  await group.clock.pass(200);
+  const next = group.followers[0]!;
+  next.gauges.applyHeld = true;
+  first.slot.transferTo(next.id);
+  await group.clock.pass(200);
+  group.ask(next, 'write', 'set k new');
+  for (const session of ['unit', 'unit again']) group.ask(next, 'write', LET_GO, { session });
+  await group.settle();
+  assert.equal(group.answers.filter((answer) => answer.endsWith('busy')).length, 2);
+  next.gauges.applyHeld = false;
+  next.slot.wake();
+  await group.clock.pass(200);
+  group.ask(next, 'write', LET_GO, { session: 'unit' });
+  await group.clock.pass(200);
+  assert.deepEqual(answersOf(group), ['set k new -> ok']);
+});
+
 test('what a unit did to a key is taken over once, however often it is said', async () => {
   const group = new Group(1);
   const leader = await group.elect();

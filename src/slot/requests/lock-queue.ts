@@ -128,8 +128,16 @@ export class LockQueue<R> {
     this.passAll();
   }
 
+  /**
+   * Whether this request would free a unit's keys at once. A new leader that isn't ready says no: the step would wait here, and so would each
+   * repetition of it.
+   */
+  freesKeys(group: Group): boolean {
+    return this.host.isReady() && this.unitFreedBy(group) !== undefined;
+  }
+
   /** The unit that has keys here and lets go of them by this step. undefined also where another such step is under way. */
-  unitFreedBy(group: Group): string | undefined {
+  private unitFreedBy(group: Group): string | undefined {
     const unit = group.kind === 'step' ? releasedBy(group.step) : undefined;
     return unit !== undefined && this.locks.hasUnit(unit) && !this.locks.ending.has(unit) ? unit : undefined;
   }
