@@ -2,15 +2,16 @@
  * When each voter campaigns after a leader's node is gone: the remaining voters take turns, so that they don't collide. Pure: every voter
  * computes the same.
  *
- * The one behind the leader in the ring of nodes comes first: it was sent every entry at once (raft/deferred-followers.ts), and would refuse its vote
- * to others that lack the last ones. Async groups hold entries back from all alike; there another one comes first in each group, so
+ * The voter that follows the leader in the ring of nodes comes first: it was sent every entry
+ * at once (raft/deferred-followers.ts), and would refuse its vote
+ * to others that lack the last ones. Async groups hold entries back from all alike; there a different voter comes first in each group, so
  * that a dead node's leaderships are spread.
  */
 import { votersOf } from '../raft/membership.js';
 import type { Configuration, MemberId } from '../raft/message.js';
 import { nodeOf, type ReplicaDescriptor, ringDistance } from './model/descriptor.js';
 
-/** The first one waits a little, too: the promises of the voters that it asks may end some milliseconds later than its own. */
+/** The first voter waits a little, too: the other voters' promises to the old leader may end some milliseconds after its own. */
 const FIRST_SHARE = 0.2;
 
 /** How many turns this member waits. */

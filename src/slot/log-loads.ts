@@ -1,11 +1,9 @@
-/**
- * Old entries of the log for a follower that lags.
- */
+/** Reads old log entries from the binlog for a follower that lags. */
 import type { Env } from '../env.js';
 import type { EntryLoad } from '../raft/ready.js';
 import type { Binlog, BinlogEntry } from '../storage/binlog/binlog.js';
 
-/** Empty when they can't be read: the core asks again, and the reason is logged. */
+/** Returns no entries if the read fails: the reason is logged, and Raft asks again. */
 export async function entriesFor(
   { binlog, env }: { readonly binlog: Binlog; readonly env: Env },
   replicaId: number,

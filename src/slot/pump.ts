@@ -5,18 +5,17 @@
  *
  * Entries are formed only when no batch is in flight or one just ended, so that what arrives while the disk works goes as
  * one entry a slot; everything else (votes, acks, followers' entries) goes to the binlog at once and shares its next batch.
- * A batch of nothing but what may wait for its sync is in flight until it is written; the sync comes soon, or with the next batch that
+ * A batch whose records may all be synced later is in flight only until it is written; the sync comes soon, or with the next batch that
  * wants one. Results of the disk and messages of peers are handled at once, as waiting for the next turn of the event loop costs more than the work.
  *
- * Only slots that wait for the clock are looked at every tick; a thousand that rest cost a look now and then, for keys that
- * have expired.
+ * Only slots that wait for the clock get every tick. Resting slots, of which there may be a thousand, are checked now and then for expired keys.
  */
 import { type Env, type Timer, TURN_BUDGET_MS } from '../env.js';
 import type { Binlog } from '../storage/binlog/binlog.js';
 import { SaveBatch } from './async/save-batch.js';
 import type { Slot } from './slot.js';
 
-/** How often resting slots are looked at. */
+/** How often resting slots get a tick. */
 const RESTING_LOOK_MS = 250;
 
 /** With a tick this late the event loop has stood still, and messages that peers sent meanwhile are not read yet. */
@@ -30,7 +29,7 @@ const SYNC_LATER_MS = 500;
 export class Pump<R> {
   private readonly slots = new Set<Slot<R>>();
   private woken = new Set<Slot<R>>();
-  /** Slots that wait for the clock, or may: looked at every tick. */
+  /** Slots that may be waiting for the clock: checked at every tick. */
   private readonly awake = new Set<Slot<R>>();
   private restingLookMs = 0;
   /** Slots that could apply nothing in this turn: they come first in the next one. */
@@ -157,7 +156,7 @@ export class Pump<R> {
     }
   }
 
-  /** Has the slot looked at every tick. */
+  /** Includes the slot in every tick. */
   private stayAwake(slot: Slot<R>): void {
     if (this.awake.size === 0 && this.timer !== undefined) {
       // The timer was set for resting slots.
@@ -186,12 +185,12 @@ export class Pump<R> {
   private proposeSoon(): void {
     if (this.holding.size === 0 || this.closed || !this.mayBegin) return;
     for (const slot of this.holding) this.woken.add(slot);
-    // A new set: the old one's table would keep this one in memory (churn-map.ts).
+    // A new set instead of `clear`, whose discarded hash table would keep its successor in memory (churn-map.ts).
     this.holding = new Set();
     this.turnSoon();
   }
 
-  /** `isWhole`: everything that arrived in this turn of the event loop is here, and may go into entries. */
+  /** `isWhole`: all input of this turn of the event loop has been read, so new entries may be formed. */
   private turn(isWhole: boolean): void {
     if (isWhole) this.takeUpLeft();
     if (this.closed || this.woken.size === 0) return;

@@ -1,6 +1,4 @@
-/**
- * When a slot next needs the clock: of a thousand slots most only wait for their next heartbeat, and are not looked at before.
- */
+/** When a slot next needs the clock. Of a thousand slots most only wait for their next heartbeat, and are skipped until then. */
 import type { Raft } from '../raft/raft.js';
 import type { Serving } from './serving.js';
 import type { Installs } from './snapshot/install.js';
@@ -17,7 +15,7 @@ export class Quiescence<R> {
 
   constructor(private readonly parts: QuiescenceParts<R>) {}
 
-  /** True when the core's time had come: it may have messages to send. */
+  /** True when Raft got a tick: it may have messages to send. */
   tick(nowMs: number): boolean {
     const { raft, installs } = this.parts;
     const { requests, acks, dueKeys } = this.parts.serving;
@@ -29,12 +27,12 @@ export class Quiescence<R> {
     return isCoresTime;
   }
 
-  /** True when nothing here waits for the clock, and no client for an answer: the pump need not look until something happens. */
+  /** True when nothing waits for the clock and no client for an answer: the pump need not tick the slot until something happens. */
   get isResting(): boolean {
     return this.parts.raft.nextTickMs === Number.POSITIVE_INFINITY && !this.isAsked;
   }
 
-  /** Must be called when anything may have changed. */
+  /** Computes `dueMs` anew. Must be called whenever anything may have changed. */
   look(): void {
     const { raft } = this.parts;
     const { acks, requests, dueKeys } = this.parts.serving;

@@ -14,7 +14,7 @@ import type { StateMeta } from './state/record.js';
 import type { Resident } from './state/resident.js';
 import type { SlotState } from './state/state.js';
 
-/** What the engine holds of the slot; it changes with its state. */
+/** The parts of the slot that are used here. `stored` is replaced together with its state. */
 interface StoredSlot {
   readonly state: SlotState;
   readonly raft: Raft;
@@ -29,14 +29,14 @@ export interface ReshapedParts<R> {
   isClosed(): boolean;
   /** Lets waiting requests be proposed. */
   letIn(): void;
-  /** Asks the node to hand over, or to take in. */
+  /** Asks the node to hand over rows to the new slot, or to take in those of the merged one. */
   reshape(): void;
 }
 
 export class Reshaping<R> {
   private isWaiting = false;
   private isAsked = false;
-  /** Requests have come for keys that are not here, as far as is applied: what is committed may say otherwise. */
+  /** True while requests wait for keys that the applied state doesn't own: committed entries that are not applied yet may change that. */
   private hasMisdirected = false;
   /** An upper bound for the index of the last entry that was proposed here. */
   private proposedIndex = 0;
@@ -51,13 +51,13 @@ export class Reshaping<R> {
     return this.isWaiting || this.hasMisdirected || this.slot.state.own.isLeaving;
   }
 
-  /** True while a read would miss keys that are not here, or not yet. It waits until the slot has all of its keys, and is then sent to the slot that has them. */
+  /** True while a read would miss keys that are leaving or have not arrived. It waits for the change, and is then routed again. */
   get holdsReads(): boolean {
     const { isChanging, isLeaving } = this.slot.state.own;
     return this.hasMisdirected || isChanging || isLeaving;
   }
 
-  /** True while its members must not change, or entries that are not applied yet may say so. */
+  /** True while the group's members must not change, or while unapplied entries may yet forbid it. */
   get isBusy(): boolean {
     const { expectedSource, mergeTarget, isChanging } = this.slot.state.own;
     return this.isWaiting || !this.knowsItsLog || isChanging || (expectedSource ?? mergeTarget) !== undefined;
@@ -70,12 +70,12 @@ export class Reshaping<R> {
     return applier.term === raft.term && applier.index >= Math.min(this.proposedIndex, raft.status.lastIndex);
   }
 
-  /** True while members that lag need the whole log: a snapshot can no longer be made of what another slot has taken in. */
+  /** True while lagging members need the whole log: no snapshot can be made of rows that another slot has taken in. */
   get keepsLog(): boolean {
     return this.slot.state.own.mergeTarget !== undefined;
   }
 
-  /** Whether a request for keys that are not here is to wait. Else it is known by now which keys are here, and it is refused. */
+  /** Whether a request for keys that the slot doesn't own must wait for unapplied entries. If not, it is refused. */
   holdsMisdirected(): boolean {
     this.hasMisdirected ||= !this.isUpToDate;
     return this.hasMisdirected;
@@ -87,7 +87,7 @@ export class Reshaping<R> {
     return applier.term === raft.term && applier.index >= raft.commitIndex;
   }
 
-  /** True when everything in the log is applied, by members that will stay. */
+  /** True when the whole log is applied, and no change of members or leader is under way. */
   get isAtRest(): boolean {
     const { applier } = this.parts;
     const { raft } = this.slot;

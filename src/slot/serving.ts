@@ -36,7 +36,7 @@ import type { SlotState } from './state/state.js';
 import { ReadView } from './state/view.js';
 import { Trials } from './trials.js';
 
-/** Most keys that clients keep copies of, over all slots of the node. */
+/** Most keys that are tracked for client-side caches, over all slots of the node. */
 const WATCHED_KEYS_MAX = 1_000_000;
 
 /** The parts of the slot that are used here. */
@@ -142,7 +142,7 @@ export class Serving<R, S extends ServedSlot> {
       return request.done({ kind: 'refused', why: 'moved' });
     const { outstandingRequestsMax } = this.parts.settings;
     const isFull = this.requests.outstanding + this.lockQueue.size >= outstandingRequestsMax;
-    // A unit's last step gets in beyond the bound: all that fills the slot may be waiting for its keys.
+    // The step that releases a unit's locks is admitted beyond the bound: all requests that fill the slot may be waiting for those keys.
     if (isFull && !this.lockQueue.freesKeys(request.group)) {
       return request.done({ kind: 'refused', why: 'busy' });
     }
@@ -239,7 +239,7 @@ export class Serving<R, S extends ServedSlot> {
     return this.host.mayRead() && this.slot.appliedTo.index >= raft.commitIndex;
   }
 
-  /** Remembers a read before it runs, so that no change is missed. */
+  /** Registers the keys of a read for client-side caching, before it runs, so that no change is missed. */
   private remember(reader: number, group: Group): void {
     const { machine, slotCount } = this.parts;
     const names = keysNamedBy(group, machine).map(nameOf);
@@ -270,7 +270,7 @@ export class Serving<R, S extends ServedSlot> {
   /** Runs every read that may run now, and answers every question about acknowledgements that can be answered. */
   answer(): void {
     if (this.host.mayRead()) {
-      // Before the reads: some are of clients that have just come, and would take what others wait for.
+      // Before the reads: some are of blocking commands that have just arrived, and would take elements that earlier clients wait for.
       this.blocked?.serve();
       this.reads.serve(this.slot.appliedTo.index);
     }
@@ -278,7 +278,7 @@ export class Serving<R, S extends ServedSlot> {
     this.tellReaders();
   }
 
-  /** What to do around an entry's commands on this replica; undefined when no request waits for them. */
+  /** The hook that runs open reads between an entry's commands (placed-reads.ts); undefined when no request here waits for the entry. */
   around(entry: BinlogEntry, isCommitted: boolean): RunHost<R> | undefined {
     const writes = this.requests.writesOf(entry);
     for (const { request } of writes ?? []) request.followed?.applying();
@@ -319,7 +319,7 @@ export class Serving<R, S extends ServedSlot> {
     this.proposals.lead(lastIndex);
   }
 
-  /** Makes units without a lock here wait for one until `openToUnits`. */
+  /** Grants no unit its first lock here until `openToUnits`. */
   closeToUnits(): void {
     this.lockQueue.close();
   }

@@ -1,6 +1,4 @@
-/**
- * What a slot is made with: its bounds, and the parts of the node that it uses.
- */
+/** What a slot is constructed with: its settings, and the parts of the node that it uses. */
 import type { Env } from '../env.js';
 import type { Message } from '../raft/message.js';
 import type { RaftSettings } from '../raft/ready.js';
@@ -23,11 +21,11 @@ export interface SlotSettings {
   readonly raft: Omit<RaftSettings, 'placeOf'>;
   /** An entry takes no further command once it is this large. */
   readonly entryBytesTarget: number;
-  /** Requests that were taken and not answered. With this many new ones are refused. */
+  /** Most requests that may be taken and not yet answered; further ones are refused. */
   readonly outstandingRequestsMax: number;
-  /** A request without an answer for this long is answered with what is known of it. */
+  /** A request without an answer for this long is refused, or answered `unknown` if it is in the log. */
   readonly requestTimeoutMs: number;
-  /** Rounds of read-index questions in flight; later reads wait and share the next round. */
+  /** Most read-index rounds in flight; later reads wait and share the next round. */
   readonly readRoundsMax: number;
   /** Applied entries kept in the binlog for followers that lag, over all slots of the node. */
   readonly logTailBytes: number;
@@ -75,7 +73,7 @@ export interface SlotParts<R, S> {
   readonly reshape: (slot: S) => void;
   /** Whether applying must wait, as too much is dirty. Called between entries. */
   readonly applyHeld: (slot: S) => boolean;
-  /** True when slots of async groups hold as much as they may that no checkpoint can write yet. */
+  /** True when async groups have applied as much uncommitted data as is allowed; no checkpoint can write it yet. */
   readonly aheadIsFull: () => boolean;
   /** Runs work during which no round of checkpoints may run. */
   readonly exclusive: (work: () => Promise<void>) => Promise<void>;
@@ -83,9 +81,9 @@ export interface SlotParts<R, S> {
   readonly slotCount: () => number;
   /** True when the group's disks are too full for this write: it is refused, and others go on. */
   readonly diskLow: (slot: S, group: Group) => boolean;
-  /** Reports to a waiting client's node that there is something for it. False: that isn't possible now. */
+  /** Notifies a blocked client's node that an element has arrived for it. False: the node can't be notified now. */
   readonly tellBlocked: (slot: S, waiter: Waiter) => boolean;
-  /** Reports that this replica forgets all waiting clients of that node, or of this one. */
+  /** Notifies a node (undefined: this one) that this replica has dropped all its blocked clients, which must ask again. */
   readonly tellAllBlocked: (slot: S, from: number | undefined) => void;
   /** The lowest feature level of the cluster's nodes (cluster/features.ts). */
   readonly featureLevel: () => number;

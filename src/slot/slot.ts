@@ -1,12 +1,12 @@
 /**
  * One replica of one slot: a Raft member, the log it writes, the state it applies, the requests it answers.
  *
- * The pump (pump.ts) drives it: `proposeWaiting` forms an entry of what waits, `collect` takes the core's Ready apart in
- * its one safe order, `afterSave` releases what the disk must not deny. Applying (applier.ts) may stop for loads from the
+ * The pump (pump.ts) drives it: `proposeWaiting` forms an entry of the waiting writes, `collect` handles Raft's Ready in
+ * its one safe order, `afterSave` sends what depends on saved records. Applying (applier.ts) may stop for loads from the
  * engine; nothing else does. Checkpoints freeze the state between entries only.
  *
- * The leader of an async group applies and answers once an entry is in its file. Raft hears of it as saved only when it is synced,
- * so votes, commit and the others' state are what they are in a quorum group, and so is a checkpoint: it is written once all that
+ * The leader of an async group applies and answers once an entry is in its file. Raft counts it as saved only when it is synced,
+ * so votes, commit and the followers' state are the same as in a quorum group, and so is a checkpoint: it is written once all that
  * it holds is committed. What this leader applied early and another leader's log cut is rolled back (rollback.ts) and counted (lost-writes.ts).
  *
  * Left out: what commands mean (the machine), which requests are allowed (the router), where bytes go (the node).
@@ -174,12 +174,12 @@ export class Slot<R> {
     this.wake();
   }
 
-  /** Called by the pump's clock, from `stillness.dueMs` on; cheap when nothing is due. */
+  /** Called by the pump's clock, from `quiescence.dueMs` on; cheap when nothing is due. */
   tick(nowMs: number): void {
     if (this.quiescence.tick(nowMs)) this.wake();
   }
 
-  /** The node is gone, or can't be reached: groups that it led may elect another leader, and messages to it may be lost. */
+  /** Called when a node is gone or unreachable: if it led this group, another leader may be elected, and messages to it may be lost. */
   peerDown(nodeId: number): void {
     this.serving.blocked?.nodeGone(nodeId);
     for (const member of this.membersOn(nodeId)) {
@@ -201,7 +201,7 @@ export class Slot<R> {
     return this.membersOn(nodeId).length > 0;
   }
 
-  /** The node can be reached again. */
+  /** Called when a node is reachable again. */
   peerUp(nodeId: number): void {
     for (const member of this.membersOn(nodeId)) {
       this.raft.reachable(member, this.now());
@@ -242,7 +242,7 @@ export class Slot<R> {
     this.serving.proposals.proposeAll(this.isLeader && this.applier.term === this.raft.term);
   }
 
-  /** Takes what the core has ready; what is to be saved, and what waits for it, goes to the batch. */
+  /** Handles all that Raft has ready, applies and answers. Records to be saved, and the actions that wait for them, go into `batch`. */
   collect(batch: SaveBatch): void {
     this.serving.askReadIndex();
     for (let ready = this.raft.ready(); ready !== undefined; ready = this.raft.ready())
@@ -260,7 +260,7 @@ export class Slot<R> {
   freeze(): ReturnType<Freezer['freeze']> {
     if (this.closed || this.installs.isOutdated || this.ahead?.isGoingBack) return undefined;
     const freeze = this.freezer.freeze(this.durableIndex);
-    // The slot's share may have shrunk, or a follower may no longer need the log, also while nothing is written.
+    // Even without a checkpoint, log may be freed: the slot's share of the tail may have shrunk, or a follower may no longer need it.
     if (freeze === undefined) this.releaseLog();
     return freeze;
   }
@@ -284,13 +284,13 @@ export class Slot<R> {
     this.wake();
   }
 
-  /** How a snapshot for `member` ended. */
+  /** Called when the transfer of a snapshot to `member` has ended. */
   snapshotReported(member: MemberId, ok: boolean): void {
     this.raft.snapshotReported(member, ok);
     this.wake();
   }
 
-  /** A leader offers a snapshot. False when this replica needs none, or not that leader's. */
+  /** Called when a leader offers a snapshot. False when this replica needs none, or the leader is of another term. */
   offered(message: Extract<Message, { kind: 'snapshot' }>): boolean {
     this.receive(message);
     return this.wants(message.term, message.mark.index);
@@ -414,7 +414,7 @@ export class Slot<R> {
     this.serving.dueKeys.entryApplied();
   }
 
-  /** Whether reads may run: only between entries, so that a read never sees half of one, and on a follower only if nothing may still be cut. */
+  /** Whether reads may run: only between entries, so that none sees half of one, and on a follower only if all that is applied is committed. */
   private mayRead(): boolean {
     const { applier, ahead } = this;
     if (applier.isMidEntry || ahead?.isGoingBack || this.reshaping.holdsReads) return false;

@@ -9,7 +9,7 @@ const NAMES_MAX = 4096;
 const PASSED_MAX = 255;
 
 export class Trials {
-  /** Calls that go without a trial: how many are left, and how many there were. */
+  /** For each script: how many more calls skip the trial, and how many were to skip it in all. */
   private readonly passed = new Map<string, { left: number; readonly all: number }>();
 
   isDue(name: string): boolean {

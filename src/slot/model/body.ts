@@ -15,14 +15,14 @@ import { PAGE_BYTES_TARGET, type TreeRoot } from '../tree/tree.js';
 import type { Position } from './position.js';
 
 export type CollectionKind = 'hash' | 'set' | 'zset' | 'list';
-/** What has a head beside its body, which is one tree of rows. What both mean is its commands' own. */
+/** Kinds of value that have a head and one tree of rows. Their commands define what both mean. */
 export type RowsKind = 'stream' | ModuleKind;
 export type BodyKind = CollectionKind | RowsKind;
 
 export interface InlinePairs {
-  /** In order, as bytes are. */
+  /** Sorted in byte order. */
   readonly keys: readonly string[];
-  /** One a key. */
+  /** One value for each key. */
   readonly values: readonly string[];
   /** Bytes of keys and values. */
   readonly bytes: number;
@@ -44,7 +44,7 @@ export type Body =
 export interface SortedBody {
   readonly form: 'sorted';
   readonly members: InlinePairs;
-  /** Made of the members, and kept up to date, once somebody has asked for their order (`InlineScores`). */
+  /** The members in score order: built when first needed, and kept up to date from then on (`InlineScores`). */
   scores: InlinePairs | undefined;
 }
 
@@ -57,11 +57,11 @@ export interface ExpiringBody {
   readonly times: FieldTimes;
 }
 
-/** What a hash's record says of its fields' expiries, so that nobody has to open it to know. */
+/** A summary of a hash's field expiries, kept in its record so that it can be read without opening the hash. */
 export interface FieldTimes {
-  /** The first field dies. */
+  /** When the first field expires. */
   readonly firstMs: number;
-  /** The last one does, and the key with it; undefined: there are fields that never expire. */
+  /** When the last field expires, and the key with it; undefined: some fields never expire. */
   readonly lastMs: number | undefined;
 }
 
@@ -89,7 +89,7 @@ export interface Generation {
   readonly index: number;
   readonly ordinal: number;
   readonly home: Position;
-  /** Under which maps hold it: made once, because it is looked up with every page. */
+  /** Its key in maps; computed once, because every access to a page needs it. */
   readonly name: string;
 }
 
@@ -97,15 +97,15 @@ export function generationOfNumbers(index: number, ordinal: number, home: Positi
   return { index, ordinal, home, name: `${index}.${ordinal}.${home}` };
 }
 
-/** Where bodies turn from inline to paged. Part of the rules, so the same on every node; tests choose their own. */
+/** The sizes at which bodies turn from inline to paged. They must be the same on every node; tests choose their own. */
 export interface BodyLimits {
   readonly inlineEntriesMax: number;
   /** Largest value without pages, counted in bytes of keys and values, or items. */
   readonly inlineBytesMax: number;
   readonly pageBytesTarget: number;
-  /** A longer string is put in pages. It stays there until another takes its place. */
+  /** A longer string is put in pages, and stays paged until it is replaced. */
   readonly stringBytesMax: number;
-  /** Bytes of a long string in one page: what a change of one byte writes. */
+  /** Bytes of a long string in one page: a change of one byte writes this much. */
   readonly chunkBytes: number;
 }
 
@@ -149,7 +149,7 @@ export function bodyCount(body: Body): number {
   return body.form === 'items' ? body.list.items.length : body.members.keys.length;
 }
 
-/** What a pair and its two strings, and an item and its string, cost beside their bytes; measured, rounded up. */
+/** Memory overhead of a pair with its two strings, and of an item with its string; measured, rounded up. */
 const PAIR_OVERHEAD_BYTES = 72;
 const ITEM_OVERHEAD_BYTES = 40;
 
@@ -171,7 +171,7 @@ export function bodyBytes(body: Body): number {
     case 'pairs':
       return pairsBytes(body.members);
     case 'sorted':
-      // Both trees, be the second there or not: what a body costs must not change while it is held.
+      // Counts both trees even if the second is not built yet: a body's cost must not change while it is cached.
       return 2 * pairsBytes(body.members);
     case 'expiring':
       return pairsBytes(body.members) + pairsBytes(body.expiries) + pairsBytes(body.deaths);

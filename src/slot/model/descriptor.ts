@@ -9,7 +9,7 @@ import type { Configuration, Index, MemberId } from '../../raft/message.js';
 import { DamageError } from '../../storage/damage.js';
 import { decodeList } from './lists.js';
 
-/** The first. Others tell what else belongs to a group for life: one more where it is async, two more where its table is by range. */
+/** The base version. Flags are added to it: 1 if the group is async, 2 if its table is by range. */
 const VERSION = 1;
 const [ASYNC, BY_RANGE] = [1, 2];
 const NODE_IDS = 4294967296;
@@ -19,11 +19,11 @@ export interface ReplicaDescriptor {
   readonly tableId: number;
   readonly slot: number;
   readonly memberId: MemberId;
-  /** The voters that the group was made with; empty for a learner called by its leader. */
+  /** The group's initial voters; empty for a learner that the leader added later. */
   readonly voters: readonly MemberId[];
-  /** Its leader answers writes after its own append. */
+  /** Whether the group's leader answers writes after its own append. */
   readonly isAsync?: boolean;
-  /** Its keys lie in the order of their names. */
+  /** Whether the table's keys lie in the order of their names. */
   readonly isByRange?: boolean;
 }
 
@@ -35,17 +35,17 @@ export function nodeOf(member: MemberId): number {
   return small(member % NODE_IDS);
 }
 
-/** Nodes in a ring, by their ids: how far the second is behind the first. */
+/** The distance from `from` forward to `to` in the ring of node ids. */
 export function ringDistance(from: number, to: number): number {
   return (to - from + NODE_IDS) % NODE_IDS;
 }
 
-/** 0: of the initial voters. */
+/** Initial voters have incarnation 0. */
 export function incarnationOf(member: MemberId): number {
   return Math.floor(member / NODE_IDS);
 }
 
-/** What Raft itself proves of a member whose disk was set back (raft/ready.ts). */
+/** The error for a member whose log lacks an entry that it has acknowledged: its disk was set back (raft/ready.ts). */
 export function forgotten(
   acknowledged: Index,
   { lastIndex, term }: { lastIndex: Index; term: number },
@@ -54,7 +54,7 @@ export function forgotten(
   return new DamageError(`${what}, the log ends at ${lastIndex}`);
 }
 
-/** What the group's first entry stands on. */
+/** The configuration before the group's first entry. */
 export function initialConfiguration({ voters }: Pick<ReplicaDescriptor, 'voters'>): Configuration {
   return { voters, votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
 }
@@ -93,7 +93,7 @@ export function decodeDescriptor(bytes: Buffer): ReplicaDescriptor {
   };
 }
 
-/** What a group has of its table for life. */
+/** The properties that a group gets from its table, and that never change. */
 export function kindOf(
   isAsync: boolean,
   isByRange: boolean,

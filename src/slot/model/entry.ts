@@ -49,7 +49,7 @@ export function decodeEntry(bytes: Buffer): CommandEntry {
   return { rules, timeMs, seedHigh, seedLow, groups };
 }
 
-/** Slot time, without a look at the commands. */
+/** Reads an entry's stamp without decoding its commands. */
 export function timeOf(bytes: Buffer): number {
   const input = new ByteReader(bytes);
   input.u8();
@@ -57,10 +57,10 @@ export function timeOf(bytes: Buffer): number {
   return input.u64();
 }
 
-/** What an entry holds beside its groups, at most. */
+/** Most bytes that an entry takes besides its groups. */
 export const ENTRY_HEAD_BYTES_MAX = 33;
 
-/** About what a group adds to an entry; for limits, so an estimate from above. */
+/** An upper bound for the bytes that a group adds to an entry. */
 export function bytesOfGroup(group: Group): number {
   let bytes = 8;
   for (const argv of writtenCommands(group)) {
@@ -70,7 +70,7 @@ export function bytesOfGroup(group: Group): number {
   return bytes;
 }
 
-/** How many arguments its commands have as they are written: the rules of apply count them. */
+/** The number of arguments in the group as it is written. It bounds how many expired keys an entry removes (apply/apply.ts). */
 export function argumentsOf(group: Group): number {
   let count = 0;
   for (const argv of writtenCommands(group)) count += argv.length;

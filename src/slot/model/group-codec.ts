@@ -4,7 +4,7 @@
  *
  *     mark  name  rights  eval ...       mark: one byte, 1, that begins no command's name. rights: as ACL writes them, without passwords
  *
- * So does version 859279b.
+ * Version 859279b writes them in the same way.
  */
 import { FormatError } from '../../bytes.js';
 import type { CommandGroup, Group } from './group.js';
@@ -21,7 +21,7 @@ export function writtenCommands(group: Group): readonly Argv[] {
   return users === undefined ? commands : commands.map((argv, at) => withUser(argv, users[at]));
 }
 
-/** `kind`: of commands; a step makes a group of its own kind. Throws FormatError. */
+/** Decodes a group. `kind` applies to commands; a step always makes a group of kind `step`. Throws FormatError. */
 export function readCommands(kind: CommandGroup['kind'], written: readonly Argv[]): Group {
   if (written.some(isWrittenStep)) {
     if (written.length > 1) throw new FormatError('a step among commands');

@@ -1,6 +1,6 @@
 /**
- * What a slot is asked at once, and does at once: a client's commands, or one step of a unit, a split or a merge. An entry of the log holds groups
- * of many requests.
+ * The payload of one request to a slot: a client's commands, or one step of a unit, a split or a merge. An entry of the log holds the
+ * groups of many requests. (Not a Raft group.)
  */
 import type { Argv, StateMachine } from './machine.js';
 import { keysOfStep, type Step } from './steps.js';
@@ -12,7 +12,7 @@ export interface CommandGroup {
   /** `atomic` publishes its effects whole; the commands of a `lone` group one by one. */
   readonly kind: 'lone' | 'atomic';
   readonly commands: readonly Argv[];
-  /** For each command the user whose rights a script has; missing where operators have limited none of them. */
+  /** For each command, the user whose rights limit its script; missing if none of them is limited. */
   readonly users?: readonly (ScriptUser | undefined)[];
   readonly watched?: readonly WatchedKeys[];
 }
@@ -24,11 +24,11 @@ export interface StepGroup {
 }
 
 /**
- * Keys of one slot that a client has watched together. Its transaction is done only if nobody has touched them since; that is decided before
- * anything is logged (requests/guard.ts), so no log has them.
+ * Keys of one slot that a client has watched together. Its transaction runs only if they are untouched since. That is decided before
+ * anything is logged (requests/guard.ts), so they are never in the log.
  */
 export interface WatchedKeys {
-  /** The slot's word for what it had seen by then. */
+  /** The slot's answer to WATCH: it identifies the state at that moment (state/watches.ts). */
   readonly token: string;
   readonly keys: readonly Buffer[];
 }
@@ -37,20 +37,20 @@ export function stepGroup(step: Step): StepGroup {
   return { kind: 'step', step };
 }
 
-/** The keys that it will touch, as far as they are known beforehand. */
+/** The keys that the group will touch, as far as they are known before it runs. */
 export function keysOf(group: Group, machine: Pick<StateMachine<unknown>, 'keys'>): readonly Buffer[] {
   if (group.kind === 'step') return keysOfStep(group.step);
   const { commands } = group;
   return commands.length === 1 ? machine.keys(commands[0]!) : commands.flatMap((argv) => machine.keys(argv));
 }
 
-/** Those that its client has watched, too. */
+/** `keysOf`, and the keys that the group's client has watched. */
 export function keysNamedBy(group: Group, machine: Pick<StateMachine<unknown>, 'keys'>): readonly Buffer[] {
   const own = keysOf(group, machine);
   return group.watched === undefined ? own : [...group.watched.flatMap(({ keys }) => keys), ...own];
 }
 
-/** Some of it names no key: a command that does so may look at the whole slot. */
+/** Whether the step, or one of the commands, names no key. Such a command may access the whole slot. */
 export function namesNoKey(group: Group, machine: Pick<StateMachine<unknown>, 'keys'>): boolean {
   if (group.kind === 'step') return keysOfStep(group.step).length === 0;
   return group.commands.some((argv) => machine.keys(argv).length === 0);

@@ -1,36 +1,36 @@
 /**
- * Commands that alone take longer than a node may be silent: a million arguments into one collection.
+ * Commands that alone take longer than a node may be silent, such as one with a million arguments.
  *
- * The event loop can't be had in the middle of one command. So the node says beforehand how long it will be, and its peers wait.
- * Every replica says it for itself, because every replica applies the command.
+ * A command can't yield the event loop. So the node announces beforehand how long it will be busy, and its peers wait. Every replica
+ * announces for itself, because every replica applies the command.
  */
 import { type Env, nextTurn } from '../../env.js';
 import type { Group } from './group.js';
 import type { Argv } from './machine.js';
 import { weightOfStep } from './steps.js';
 
-/** Fewer arguments are done before anybody misses the node. */
+/** A command with fewer arguments ends before peers notice the silence. */
 const ARGUMENTS_MIN = 20_000;
-/** An argument's share on a slow or busy machine. */
+/** Time for one argument, on a slow or busy machine. */
 const ARGUMENT_MS = 0.02;
-/** A collection's entry that is read, there. */
+/** Time to read one entry of a collection, on such a machine. */
 const ENTRY_MS = 0.005;
 /** A silent peer is given up after this time, whatever it announced. */
 export const BUSY_MS_MAX = 10_000;
-/** The announcement leaves with the end of a turn of the event loop; one more, so that it is on its way. */
+/** Turns of the event loop to wait: the announcement is sent at the end of the first, and is on its way after the second. */
 const TURNS_TO_SAY = 2;
 
-/** What an entry's run is told of the event loop it works in. */
+/** How an entry's run shares the event loop. */
 export interface Pace {
   isTurnSpent(): boolean;
-  /** Tells the peers that this node will be silent. */
+  /** Announces to peers that this node will be silent for this long. */
   announceBusy(forMs: number): void;
 }
 
 export type Weigh = (argv: Argv) => number;
 export const countArguments: Weigh = (argv) => argv.length;
 
-/** Resolves when the peers have been told of a run that reads so many entries in one go. */
+/** Announces a run that reads this many entries without a break, and resolves when the announcement has been sent. */
 export async function announceReading(
   { env, announceBusy }: Pick<Pace, 'announceBusy'> & { readonly env: Pick<Env, 'defer'> },
   entries: number,
@@ -39,9 +39,9 @@ export async function announceReading(
   for (let turn = 0; turn < TURNS_TO_SAY; turn++) await nextTurn(env);
 }
 
-/** Sees to it that the announcement has left before the command begins. */
+/** Delays a heavy group until its announcement has been sent. */
 export class Announcements {
-  /** Weight of the group that was last asked about, all its commands together. */
+  /** Weight of the group last passed to `mustWait`, all its commands together. */
   weight = 0;
   private group = -1;
   private turnsLeft = 0;
@@ -51,7 +51,7 @@ export class Announcements {
     private readonly weigh = countArguments,
   ) {}
 
-  /** To be asked in each turn before the group at this position begins. */
+  /** Whether the group at this position must wait another turn. Call it in each turn until it returns false. */
   mustWait(position: number, group: Group): boolean {
     if (this.group !== position) {
       this.group = position;
@@ -63,7 +63,7 @@ export class Announcements {
     return this.turnsLeft-- > 0;
   }
 
-  /** What holds up the event loop without a break: all of an atomic group, or the heaviest command. */
+  /** The weight that runs without a break: all of an atomic group, else the heaviest command. Also sets `weight`. */
   private weighPiece(group: Group): number {
     if (group.kind === 'step') {
       this.weight = weightOfStep(group.step);

@@ -1,14 +1,14 @@
 /**
  * Small named rows of a slot's state that no client sees: what the slot itself must remember, alike on every replica.
  *
- * All of them are in memory, so that nobody ever waits for one; whoever keeps some bounds their number. They are a part of
+ * All of them are in memory, so reading one never waits; code that adds rows must bound their number. They are a part of
  * checkpoints and snapshots like records, and outlive FLUSHALL.
  */
 import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
 import { allRows } from '../../storage/engine/rows.js';
 import { internalKey, internalRange, parseInternalKey } from './keys.js';
 
-/** What was changed; undefined: removed. */
+/** New values by name; undefined: the row was removed. */
 export type InternalChanges = ReadonlyMap<string, Buffer | undefined>;
 
 export class InternalRecords {
@@ -28,7 +28,7 @@ export class InternalRecords {
     return this.rows.get(name);
   }
 
-  /** In the order in which they came to be, which may be another on each replica: sort what shall be alike. */
+  /** Yields names in insertion order, which may differ between replicas: sort them if a result depends on the order. */
   *namesFrom(prefix: string): Iterable<string> {
     for (const name of this.rows.keys()) if (name.startsWith(prefix)) yield name;
   }
@@ -54,7 +54,7 @@ export class InternalRecords {
     }
   }
 
-  /** The state has a new id, under which the engine holds nothing yet. */
+  /** Marks all rows dirty: the state has a new id, under which the engine holds nothing yet. */
   moved(): void {
     this.dirty = new Map();
     this.dirtyBytes = 0;

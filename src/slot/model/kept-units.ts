@@ -1,4 +1,4 @@
-/** What the home of a unit over several slots remembers from its commit until all other slots have finished: what the unit did to them. */
+/** A unit's effects on other slots, which its home keeps from the commit until all those slots have finished. */
 import { ByteReader, ByteWriter } from '../../bytes.js';
 import type { InternalRecords } from './internal-records.js';
 import { decodeArgv, encodeArgv } from './lists.js';
@@ -13,7 +13,7 @@ export function keptUnits(internal: InternalRecords): readonly string[] {
   return [...internal.namesFrom(PREFIX)].map((name) => name.slice(PREFIX.length));
 }
 
-/** As in the step that commits. */
+/** Uses the same encoding as the `commit` step. */
 export function encodeKept(others: readonly SlotEffects[]): Buffer {
   const out = new ByteWriter();
   encodeArgv(out, writtenEffects(others));

@@ -25,19 +25,19 @@ export interface Place {
   readonly hash32: number;
 }
 
-/** In a table by range nothing stands before the key. */
+/** In a table by range both hashes are 0, so that keys sort by name. */
 const NO_HASHES: Place = { hash14: 0, hash32: 0 };
 
 export function placeOf(key: Buffer, isByRange = false): Place {
   return isByRange ? NO_HASHES : { hash14: hash14(key), hash32: hash32(key) };
 }
 
-/** A key as the string under which maps hold it: one character a byte, so that equal names are equal bytes. */
+/** A key as a string for use in maps: one character for each byte, so that equal names mean equal bytes. */
 export function nameOf(key: Buffer): string {
   return packed(key);
 }
 
-/** The key of a name. */
+/** The inverse of `nameOf`. */
 export function keyOf(name: string): Buffer {
   return unpacked(name);
 }
@@ -56,7 +56,7 @@ export function hash32(key: Buffer): number {
   return (hash ^ (hash >>> 16)) >>> 0;
 }
 
-/** A score as eight bytes whose order is the scores' own. Not for NaN; minus zero is kept as zero, which it equals. */
+/** Encodes a score as eight bytes that sort as the scores do. Not for NaN; minus zero is stored as zero, which it equals. */
 export function sortKeyOf(score: number): Buffer {
   const out = Buffer.allocUnsafe(8);
   out.writeDoubleBE(score === 0 ? 0 : score);
@@ -66,7 +66,7 @@ export function sortKeyOf(score: number): Buffer {
   return out;
 }
 
-/** The score in the first eight bytes. */
+/** Decodes the score in the first eight bytes. */
 export function scoreOfSortKey(bytes: Buffer): number {
   const isPositive = bytes[0]! >= 0x80;
   for (let at = 0; at < 8; at++) SCORE[at] = isPositive ? bytes[at]! : ~bytes[at]!;
@@ -74,7 +74,7 @@ export function scoreOfSortKey(bytes: Buffer): number {
   return SCORE.readDoubleBE(0);
 }
 
-/** For one score at a time: a large sorted set is read in one go, and a Buffer for each member would cost as much as the rest. */
+/** A shared scratch buffer: allocating one for each member would double the time to read a large sorted set. */
 const SCORE = Buffer.alloc(8);
 
 export function recordKey(stateId: number, place: Place, key: Buffer): Buffer {
@@ -86,7 +86,7 @@ export function recordKey(stateId: number, place: Place, key: Buffer): Buffer {
   return out;
 }
 
-/** As `recordKey`, without the state. */
+/** A record's engine key without the state id. */
 export function rowName(key: Buffer, isByRange: boolean): Buffer {
   return keyWithoutState(recordKey(0, placeOf(key, isByRange), key));
 }
@@ -97,7 +97,7 @@ export function parseRecordKey(bytes: Buffer): { readonly key: Buffer; readonly 
   return { key: unescapeKey(bytes, 10), place };
 }
 
-/** Where the rows from `position` on begin, among a state's records or pages, which lie by their key's position in the table. */
+/** The engine key at which a state's records or pages (`area`) from `position` on begin. */
 export function positionKey(stateId: number, area: number, position: Position): Buffer {
   if (!isByName(position)) return areaKey(stateId, area + position);
   if (position === ALL_NAMES.to) return areaKey(stateId, area + 1);
@@ -161,7 +161,7 @@ export function stateRange(stateId: number): { readonly from: Buffer; readonly t
   return { from: areaKey(stateId, 0), to: areaKey(stateId + 1, 0) };
 }
 
-/** What is left of a state's row key without the state it belongs to; with `keyInState` it moves to another state. */
+/** A row's engine key without its state id; `keyInState` puts another id in front. */
 export function keyWithoutState(bytes: Buffer): Buffer {
   return bytes.subarray(4);
 }

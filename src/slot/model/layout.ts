@@ -1,9 +1,9 @@
 /**
- * Which slot of a table has a key. Each slot has an interval of positions (position.ts): in a table by hash all are alike, and known from their
- * number, until one is split; from then on, and in a table by range always, the table says where each of them begins.
+ * Which slot of a table has a key. Each slot has an interval of positions (position.ts): in a table by hash they are of equal size, and follow from the
+ * slot's number, until one is split; from then on, and in a table by range always, the table says where each of them begins.
  *
  * A slot keeps its number when others are split, so numbers say nothing of the order: `slotAfter` does. Where one is merged into another,
- * those with higher numbers move up.
+ * the higher numbers each go down by one.
  */
 
 import type { Cut, GroupInfo, GroupMember, Merge, TableInfo } from '../../cluster/topology.js';
@@ -20,7 +20,7 @@ import {
 
 export type Slots = Pick<TableInfo, 'by' | 'slots' | 'starts' | 'groups'>;
 
-/** Both included. */
+/** A range of hash slots; `first` and `last` are included. */
 export interface HashRange {
   readonly first: number;
   readonly last: number;
@@ -116,7 +116,7 @@ export function intervalOf(table: Slots, slot: number): Interval {
   return { from: first, to: last + 1 };
 }
 
-/** undefined: the table has no such group. */
+/** The interval of a group's slot; undefined if the table has no such group. */
 export function intervalOfGroup(table: Slots, groupId: number): Interval | undefined {
   const slot = slotsByGroup(table.groups).get(groupId);
   return slot === undefined ? undefined : intervalOf(table, slot);
@@ -124,7 +124,7 @@ export function intervalOfGroup(table: Slots, groupId: number): Interval | undef
 
 const slotsOfGroups = new WeakMap<readonly GroupInfo[], ReadonlyMap<number, number>>();
 
-/** Made once: who asks for one group of thousands often asks for each of them. */
+/** Cached, because callers often look up each of thousands of groups in turn. */
 function slotsByGroup(groups: readonly GroupInfo[]): ReadonlyMap<number, number> {
   let slots = slotsOfGroups.get(groups);
   if (slots === undefined) {
@@ -146,7 +146,7 @@ export function slotAfter(table: Slots, slot: number): number | undefined {
   return next === endOf(table) ? undefined : slotOf(table, next);
 }
 
-/** The table once a slot of it is split. `members`: those of the new group. */
+/** The table after one of its slots is split. `members`: those of the new group. */
 export function withNewSlot(table: TableInfo, cut: Cut, members: readonly GroupMember[]): TableInfo {
   const starts = startsOf(table);
   const newGroup: GroupInfo = { groupId: cut.sisterId, birthNodeIds: [], members, nextIncarnation: 1 };
@@ -161,7 +161,7 @@ export function withNewSlot(table: TableInfo, cut: Cut, members: readonly GroupM
   };
 }
 
-/** The table once two of its slots are one. */
+/** The table after two of its slots are merged. */
 export function withoutSource(table: TableInfo, merge: Merge): TableInfo {
   const slotOfGroup = (groupId: number): number =>
     table.groups.findIndex((group) => group.groupId === groupId);

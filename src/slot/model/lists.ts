@@ -11,7 +11,7 @@ export function decodeArgv(input: ByteReader): Buffer[] {
   return decodeList(input, decodeBytes);
 }
 
-/** A long one grows as items come, so that a count from a damaged or hostile source costs nothing. */
+/** A long list grows as its items are read, so that a huge count from a damaged or hostile source allocates nothing. */
 export function decodeList<T>(input: ByteReader, item: (input: ByteReader) => T): T[] {
   const count = input.varint();
   const items = new Array<T>(Math.min(count, SHORT_LIST_LENGTH));

@@ -1,9 +1,9 @@
 /**
- * The keys that units over several slots have locked here (docs/units.md): nobody else changes them until they are let go, nor reads them
- * where they are not shared.
+ * The keys that units over several slots have locked in this slot (docs/units.md). Until a lock is released, no other request changes its
+ * keys, or reads those that are locked exclusively.
  *
- * What the log says of it is in internal records, alike on every replica. A leader counts a lock from the moment at which it takes it in,
- * and counts a key as free once the entry is in its log that lets it go: what it takes then stands behind that.
+ * Applied locks are internal records, the same on every replica. A leader counts a lock from the moment at which it takes the request in.
+ * It counts a key as free once the release is in its log: every request that it takes from then on follows the release.
  */
 import { ByteReader, ByteWriter } from '../../bytes.js';
 import type { InternalChanges, InternalRecords } from './internal-records.js';
@@ -14,7 +14,7 @@ const PREFIX = 'lock:';
 
 export const lockName = (unit: string): string => PREFIX + unit;
 
-/** varint keys | names | how many of them, the last ones, are shared; nothing where none is. */
+/** varint count | names, the shared ones last | varint count of shared names, omitted if 0. */
 export function encodeLock(lock: Lock): Buffer {
   const names = [...namesOf(lock, 'exclusive'), ...namesOf(lock, 'shared')];
   const out = new ByteWriter().varint(names.length);
@@ -39,7 +39,7 @@ function namesOf(lock: Lock, wanted: LockMode): readonly string[] {
   return [...lock].flatMap(([name, mode]) => (mode === wanted ? [name] : []));
 }
 
-/** A unit that asks for more keeps what it has. */
+/** The union of two locks of one unit. A key that is exclusive in either is exclusive. */
 export function joined(held: Lock | undefined, more: Lock): Lock {
   if (held === undefined) return more;
   const all = new Map(held);
@@ -53,19 +53,19 @@ export function addLock(held: Map<string, LockMode>, more: Lock): void {
 }
 
 export class KeyLocks {
-  /** As applied, by unit. */
+  /** The applied locks, by unit. */
   private readonly applied = new LockTable<string>();
-  /** As it will be when all is applied that this leader has logged, by unit; elsewhere the same as `applied`. */
+  /** The locks as they will be once this leader's whole log is applied, by unit. On a follower the same as `applied`. */
   private readonly inLog = new LockTable<string>();
-  /** Taken in by this leader, and in no entry yet. By what asks for them: a unit may ask twice. */
+  /** Locks that this leader has taken in and not logged yet. By step, since a unit may ask twice. */
   private readonly taken = new LockTable<object>();
-  /** Units whose last step in this slot is taken in, and in no entry yet: their keys are free as soon as it is. */
+  /** Units whose release this leader has taken in and not answered yet. Their keys are free for writes as soon as it is logged. */
   readonly ending = new Set<string>();
-  /** This leader has logged locks, or their end: `inLog` is newer than `applied`. */
+  /** True once this leader has logged a lock or a release: from then on applying no longer updates `inLog`. */
   private isNewer = false;
-  /** Locks count up on each replica as they come; by unit, in that order. */
+  /** The ordinal of each unit's applied lock, the oldest first. Each replica numbers locks as it applies them. */
   private readonly ordinals = new Map<string, number>();
-  /** The newest lock. */
+  /** Ordinal of the newest applied lock. */
   newest = 0;
   /** Changes whenever a key may have become free. */
   freed = 0;
@@ -74,12 +74,12 @@ export class KeyLocks {
     return this.applied.isEmpty && this.inLog.isEmpty && this.taken.isEmpty;
   }
 
-  /** Not even one without keys, as a home has for a unit that changes others' keys only. */
+  /** Like `isEmpty`, but also counts locks without keys, as a home has for a unit that changes only other slots' keys. */
   get areNone(): boolean {
     return this.isEmpty && this.ordinals.size === 0;
   }
 
-  /** Units whose locks are in the log. */
+  /** Units that have an applied lock here. */
   get unitsHere(): Iterable<string> {
     return this.ordinals.keys();
   }
@@ -88,38 +88,41 @@ export class KeyLocks {
     return this.ordinals.has(unit);
   }
 
-  /** Whether an applied lock holds the key: alike on every replica. */
+  /** Whether an applied lock holds the key. The answer is the same on every replica. */
   isHeld(name: string): boolean {
     return this.applied.isInTheWay(name, 'exclusive');
   }
 
-  /** What is there may be old: a unit that is done may have changed it. `since`: only of locks that are no newer. `unit`: who asks. */
+  /**
+   * Whether an applied exclusive lock holds the key: its value here may be stale, as the unit may have committed in its home. Locks newer
+   * than the ordinal `since`, and those of `unit`, are ignored.
+   */
   isHidden(name: string, since = this.newest, unit?: string): boolean {
     const isExempt = (holder: string): boolean => holder === unit || this.ordinals.get(holder)! > since;
     return this.applied.isInTheWay(name, 'shared', isExempt);
   }
 
-  /** Another unit may have changed keys here, though nothing is seen of it yet. */
+  /** Whether a unit other than `unit` has an applied exclusive lock here, and so may have committed changes that are not visible yet. */
   hidesAny(unit: string): boolean {
     for (const holder of this.ordinals.keys())
       if (holder !== unit && hasExclusive(this.applied.of(holder))) return true;
     return false;
   }
 
-  /** For what is logged next. `unit`: which asks. `isEndingFree`: for what is logged after the last steps of units that are ending. */
+  /** Whether a logged or taken lock conflicts with `mode`. Ignores logged locks of `unit` and, with `isEndingFree`, of units in `ending`. */
   isTaken(name: string, mode: LockMode, unit?: string, isEndingFree = false): boolean {
     const isExempt = (holder: string): boolean =>
       holder === unit || (isEndingFree && this.ending.has(holder));
     return this.inLog.isInTheWay(name, mode, isExempt) || this.taken.isInTheWay(name, mode);
   }
 
-  /** Something that was locked before this one, or with it, still is. */
+  /** Whether a lock with this ordinal or an older one is still held. */
   isOlderHeld(ordinal: number): boolean {
     for (const oldest of this.ordinals.values()) return oldest <= ordinal;
     return false;
   }
 
-  /** Published with the entry that changed them. Answers the keys that were let go. */
+  /** Applies an entry's changes to the lock records. Returns the keys that were released. */
   follow(changes: InternalChanges): readonly string[] {
     const freed: string[] = [];
     for (const [name, value] of changes) {
@@ -131,7 +134,7 @@ export class KeyLocks {
     return freed;
   }
 
-  /** The state is another one now. */
+  /** Loads the locks anew after the state was replaced. */
   restart(internal: InternalRecords): void {
     for (const unit of [...this.ordinals.keys()]) this.apply(unit, undefined);
     for (const name of internal.namesFrom(PREFIX))
@@ -139,7 +142,7 @@ export class KeyLocks {
     this.goByState();
   }
 
-  /** Leadership began or ended: what is applied counts, and nothing else. */
+  /** Called when leadership begins or ends: forgets all locks that are not applied. */
   goByState(): void {
     this.isNewer = false;
     this.taken.clear();
@@ -153,14 +156,14 @@ export class KeyLocks {
     this.taken.set(step, lock);
   }
 
-  /** It is in the log now, or never will be. */
+  /** Called when a lock that was taken in is logged, or never will be. */
   takenIsOver(step: object): void {
     if (this.taken.of(step) === undefined) return;
     this.taken.set(step, undefined);
     this.freed++;
   }
 
-  /** This leader's log holds it now, behind all else; undefined: the unit lets go of everything. */
+  /** Called when this leader has appended a unit's lock to its log, or (undefined) the release of all its locks. */
   logged(unit: string, lock: Lock | undefined): void {
     this.isNewer = true;
     this.inLog.set(unit, lock && joined(this.inLog.of(unit), lock));

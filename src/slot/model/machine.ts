@@ -1,6 +1,4 @@
-/**
- * The state machine that a slot is given: what commands mean is not the slot's business.
- */
+/** The state machine that a slot runs. The slot itself doesn't know what commands mean. */
 import type { Step } from './steps.js';
 import type { ReadContext, Txn, View, WriteContext } from './txn.js';
 
@@ -8,43 +6,43 @@ export type Argv = readonly Buffer[];
 
 export interface StateMachine<R> {
   read(view: View, argv: Argv, ctx: ReadContext): R;
-  /** `failed`: the handler broke; its effects are dropped, on every replica alike, and the reply says so. */
+  /** `failed`: the handler broke; its effects are dropped, on every replica alike, and the reply is an error. */
   apply(txn: Txn, argv: Argv, ctx: WriteContext): { readonly reply: R; readonly failed: boolean };
-  /** What a step of a unit, a split or a merge finds, or does: it never fails. */
+  /** These two run a step of a unit, a split or a merge. A step never fails. */
   readStep(view: View, step: Step): R;
   applyStep(txn: Txn, step: Step): R;
-  /** The next commands, so many, are one transaction. */
+  /** Announces that the next `commands` commands form one transaction. */
   begin?(commands: number): void;
-  /** The keys that a command will touch, as far as they can be told, to be loaded together. */
+  /** The keys that a command will touch, as far as its arguments show; they are loaded together. */
   keys(argv: Argv): readonly Buffer[];
-  /** Keys among these that the command doesn't change. */
+  /** The keys that the command only reads. */
   keysRead?(argv: Argv): readonly Buffer[];
-  /** For a write that may change nothing: the name under which it is remembered whether it did (trials.ts). */
+  /** For a write that may change nothing: the name under which the results of its trials are remembered (trials.ts). */
   mayOnlyRead?(argv: Argv): string | undefined;
-  /** Does a command that is logged also answer with what it has read? */
+  /** Whether a logged command also returns data that it has read. */
   readsToo?(argv: Argv): boolean;
-  /** As how many arguments a command counts, one of which may hold much; where this is missing: as many as it has. */
+  /** The cost of a command, counted in arguments, for commands whose single arguments may hold much. Default: the number of arguments. */
   weight?(argv: Argv): number;
-  /** Rules for commands that wait until there is something for them (blocked/clients.ts). Reading one of them tells whether it has a reason to run. */
+  /** Rules for blocking commands (blocked/clients.ts). Running one as a read shows whether there is anything for it. */
   readonly waiting?: WaitingRules<R>;
 }
 
 /** What a command waits for. */
 export interface Wanted {
   readonly keys: readonly Buffer[];
-  /** Clients of one queue take what the others would get; those of another one take nothing from them. */
+  /** Clients with the same queue compete for the same elements; clients of different queues don't. */
   readonly queue: string;
-  /** Elements that it takes, at most; 0: it takes none away from others. */
+  /** Most elements that the command takes; 0: it takes none away from other clients. */
   readonly takes: number;
-  /** It changes nothing: its answer to a read is the whole answer. */
+  /** True if the command changes nothing, so that its reply as a read is final. */
   readonly isRead: boolean;
 }
 
 export interface WaitingRules<R> {
   wanted(argv: Argv): Wanted;
-  /** How many elements there are for it at one of its keys. */
+  /** How many elements one of its keys holds for the command. */
   stock(view: View, argv: Argv, key: Buffer): number;
-  /** What a command answers that found nothing. */
+  /** The reply of a command that found nothing. */
   readonly nothing: R;
   isNothing(reply: R): boolean;
 }

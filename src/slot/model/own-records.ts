@@ -1,8 +1,8 @@
 /**
- * What a group's own log says of whose keys it has: from the moment at which it was split or merged, or was born by a split. Until then they are
- * what follows from its table (layout.ts).
+ * The records that say which keys a group owns, once it has been split or merged, or was made by a split. Until then its keys follow from
+ * its table (layout.ts).
  *
- * Kept among the state's internal records, so that checkpoints and snapshots have it, and FLUSHALL leaves it.
+ * They are internal records of the state, so checkpoints and snapshots include them, and FLUSHALL leaves them.
  */
 import { ByteReader, ByteWriter } from '../../bytes.js';
 import type { MemberId } from '../../raft/message.js';
@@ -10,20 +10,20 @@ import { decodeList } from './lists.js';
 import type { Interval } from './position.js';
 import * as position from './position.js';
 
-/** As position.ts writes it. */
+/** The slot's interval, encoded as in position.ts. */
 export const INTERVAL = 'interval';
 /** The slot that a split makes, until its rows are handed over (node/splits/handovers.ts). */
 export const NEW_SLOT = 'sister';
-/** The group that has all keys that were here, or is about to take them. */
+/** The group that has taken over all keys of this slot, or is about to. */
 export const MERGE_TARGET = 'mergeTarget';
-/** varint group: it is to be merged into this one, and until then the members of both stay who they are. */
+/** varint: the group that is to be merged into this one. Until then the members of both must not change. */
 export const EXPECTED_SOURCE = 'expected';
-/** varint group: a merge adds its keys to this state, which has not taken them over yet. */
+/** varint: the group whose keys a logged merge adds to this state, until its rows are taken in. */
 export const MERGE_SOURCE = 'guest';
-/** varint: added to the log's index where lives of large keys are numbered, so that no number of a merged slot is given again. */
+/** varint: an offset added to the log index when generations are numbered, so that none repeats a number from a merged slot. */
 export const LIVES = 'lives';
 
-/** It gets the upper part. */
+/** The slot that a split makes. It gets the upper part of the interval. */
 export interface NewSlot {
   readonly groupId: number;
   readonly interval: Interval;
@@ -34,7 +34,7 @@ export interface NewSlot {
 
 export interface MergeTarget {
   readonly groupId: number;
-  /** Nothing is left here. Until then requests for these keys wait. */
+  /** True once the target has all keys, and none is left here. Until then requests for these keys wait. */
   readonly hasAll: boolean;
 }
 

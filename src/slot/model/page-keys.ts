@@ -7,7 +7,7 @@
  *   in a table by range, where home is a name: u32 stateId | u16 0x4000 | u32 0 | escaped name | u64 index ...
  *                                              u32 stateId | u16 0x9000 | u64 index | u32 ordinal | u16 0x4000 | name
  *
- * A *generation* is one existence of a large key, from its creation to its end: index of the entry that made it, and how many lives that
+ * A *generation* is one existence of a large key, from its creation to its end: index of the entry that made it, and how many others that
  * entry had made before. It is never used again, so what is left of a dead generation can't be taken for a part of a new one. `home` is the
  * position, in its table, of the key that the generation was made for; a key that is renamed takes its pages along without moving them.
  */
@@ -35,7 +35,7 @@ export function generationOfPageKey(bytes: Buffer): Generation {
   return parseGeneration(bytes, at, homeOf(bytes.subarray(0, at)));
 }
 
-/** The start of a page's key. */
+/** Parses the home from the start of a page's key. */
 function homeOf(bytes: Buffer): Position {
   if (bytes.length === HASH_HOME_BYTES) return bytes.readUInt16BE(4) - PAGE_AREA;
   return packed(parseRecordKey(bytes).key);
@@ -79,7 +79,7 @@ export function reclaimRange(stateId: number): EngineRange {
   return { from: bound(RECLAIM_AREA), to: bound(RECLAIM_AREA + 1) };
 }
 
-/** With room for `moreBytes`. */
+/** The prefix of a generation's page keys, with `moreBytes` of room behind it. */
 function generationKey(stateId: number, generation: Generation, moreBytes: number): Buffer {
   const home = positionKey(stateId, PAGE_AREA, generation.home);
   const out = Buffer.allocUnsafe(home.length + GENERATION_BYTES + moreBytes);

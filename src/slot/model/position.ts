@@ -13,14 +13,14 @@ export type { Position };
 
 export interface Interval {
   readonly from: Position;
-  /** Just behind the last. */
+  /** The first position that is not included. */
   readonly to: Position;
 }
 
-/** Longest name before which a slot is split: PM sends each of them to all nodes. */
+/** Most bytes of a name at which a slot is split: PM sends all such names to all nodes. */
 export const CUT_BYTES_MAX = 128;
 
-/** No name has a character as high. */
+/** Sorts after every name, since names have only characters up to 0xff. */
 const BEHIND_NAMES = '\u0100';
 export const ALL_HASH_SLOTS: Interval = { from: 0, to: HASH_SLOTS };
 export const ALL_NAMES: Interval = { from: '', to: BEHIND_NAMES };
@@ -30,7 +30,7 @@ export function isByName(position: Position): position is string {
 }
 
 export function isBefore(one: Position, other: Position): boolean {
-  // Both are numbers or both are text, which the language compares as it should, and the type checker can't know.
+  // Both are numbers or both are strings, so `<` is right; the casts only satisfy the type checker.
   return (one as number) < (other as number);
 }
 
@@ -50,7 +50,7 @@ export function isWithin(position: Position, { from, to }: Interval): boolean {
   return !isBefore(position, from) && isBefore(position, to);
 }
 
-/** `byName`: in a table by range. */
+/** `byName`: whether the table is by range. */
 export function positionOfKey(key: Buffer, byName: boolean): Position {
   return byName ? packed(key) : hash14(key);
 }
@@ -71,12 +71,12 @@ export function overlapOf(one: Interval, other: Interval): Interval {
   return { from: laterOf(one.from, other.from), to: earlierOf(one.to, other.to) };
 }
 
-/** One interval of two neighbours. */
+/** The union of two adjacent intervals. */
 export function joined(one: Interval, other: Interval): Interval {
   return { from: earlierOf(one.from, other.from), to: laterOf(one.to, other.to) };
 }
 
-/** For people, and to be compared: hash slots as `0-1023`, names in quotes. */
+/** An interval as text, for display and comparison: hash slots as `0-1023`, names in quotes. */
 export function textOf({ from, to }: Interval): string {
   if (!isByName(from)) return `${from}-${(to as number) - 1}`;
   return `${shown(from)} to ${to === BEHIND_NAMES ? 'the end' : shown(to)}`;
@@ -86,7 +86,7 @@ export function shown(position: Position): string {
   return isByName(position) ? quoted(unpacked(position)) : String(position);
 }
 
-/** Hash slots are below. */
+/** Markers in the encoding of a position; all hash slots are smaller. */
 const [NAME, END_OF_NAMES] = [0x8000, 0xffff];
 
 /** u16 hash slot, or u16 0x8000 | varint length | name, or u16 0xffff behind all names. */

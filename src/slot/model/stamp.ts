@@ -1,27 +1,27 @@
 /**
- * Slot time: what an entry is stamped with, and what a read sees.
+ * Slot time: the time that entries are stamped with, and that reads see.
  *
- * Expiries are counted from the stamps in the log. So that no key dies early or lives on, two stamps must lie as far apart as the
- * moments at which they were made, whoever made them. What a replica knows of the time, and what it makes of it:
+ * Expiries are counted from the stamps in the log. So that no key expires early or late, two stamps must lie as far apart as the moments at
+ * which they were made, whichever leaders made them. A replica has four sources of time:
  *
- * - **Its monotonic clock** tells how much time has passed since it last knew slot time, also when it was paused or cut off
- *   meanwhile. This is what it goes by.
- * - **A stamp that it applies** may have been made a moment or an hour ago. Slot time is at least that, and what has passed since it came.
- * - **Other members** tell what their clocks show (node/peers/heartbeat-content.ts). That comes late and never early, so it may move this
- *   clock forward at once. What the leader tells may also move it back: a leader draws slot time towards its wall clock by a tenth of the
- *   time that passes (`SLEW`) and no more. What lies further back than that explains is an old message.
- * - **The wall clock** may be wrong. Only a leader looks at it, and follows it no faster than `SLEW`. Time steps to it where a replica has just
- *   been opened and leads before any member that knew slot time told it, as when all were restarted together. Where no key expires members tell
- *   none: what one of them told once, maybe in an old message, then counts as little, and a step harms nobody.
+ * - **Its monotonic clock** gives the time that has passed since it last knew slot time, even if it was paused or cut off meanwhile.
+ *   This is the main source.
+ * - **A stamp that it applies** may be a moment or an hour old. Slot time is at least that stamp plus the time since it was applied.
+ * - **Other members** report their slot time (node/peers/heartbeat-content.ts). A report arrives late, never early, so it may move this
+ *   clock forward at once. The leader's report may also move it back, since a leader slews slot time towards its wall clock, by at most
+ *   a tenth of the time that passes (`SLEW`). A report that lies further back than slewing explains is an old message.
+ * - **The wall clock** may be wrong. Only a leader reads it, and follows it no faster than `SLEW`. Slot time jumps to it only if a replica
+ *   that was just opened leads before any member has reported slot time, as after a restart of all nodes. While no key has an expiry,
+ *   members report no time: an earlier report from a follower may then be stale and is ignored, and a jump does no harm.
  *
- * A leader's clock counts for others once an entry with its stamp is committed. What it thought before goes when it leads no more.
- * A leader counts from where it made a stamp, not from where it applied it: else every entry would cost slot time its way to the disks.
+ * A leader's clock counts for the group once an entry with its stamp is committed; a time that was never shared is dropped with leadership.
+ * A leader counts from when it made a stamp, not from when it applied it: otherwise slot time would lose each entry's commit latency.
  */
 import type { Env } from '../../env.js';
 
 /** The share of the time that passes by which slot time may be drawn towards a leader's wall clock. */
 const SLEW = 0.1;
-/** Between two looks at the wall clock. */
+/** Shortest time between two readings of the wall clock. */
 const SLEW_EVERY_MS = 1;
 
 export class SlotClock {
@@ -35,9 +35,9 @@ export class SlotClock {
   private timeMs = 0;
   /** ... when the monotonic clock showed this. */
   private atMs: number;
-  /** When the group last went by the same time, on the monotonic clock; undefined: not since this process started. */
+  /** When this clock last agreed with the group's, on the monotonic clock; undefined: not since this process started. */
   private sharedAtMs: number | undefined;
-  /** That was told by a member that doesn't lead, and may be an old message: newer ones are listened to, until a leader tells. */
+  /** True if that time came from a follower, perhaps in an old message: further reports are accepted until the leader sends one. */
   private isHearsay = false;
   private isLeading = false;
   /** The newest stamp that this leader has made. */
@@ -52,12 +52,12 @@ export class SlotClock {
     return this.stampMs;
   }
 
-  /** What other members may go by; undefined where this one doesn't know. */
+  /** The slot time to report to other members; undefined if this replica has no shared time yet. */
   get sharedMs(): number | undefined {
     return this.sharedAtMs === undefined ? undefined : this.nowMs();
   }
 
-  /** An entry with this stamp was applied, or a state that ends with it was opened. */
+  /** Called when an entry with this stamp is applied, or a state that ends with it is opened. */
   observe(stampMs: number): void {
     if (stampMs < this.stampMs) return;
     this.stampMs = stampMs;
@@ -68,14 +68,14 @@ export class SlotClock {
     this.leastAtMs = atMs;
   }
 
-  /** A stamped entry is committed: if this member leads, the group goes by its time. */
+  /** Called when a stamped entry is committed: if this member leads, its time is now the group's. */
   settled(): void {
     if (!this.isLeading) return;
     this.sharedAtMs = this.env.monotonicMs();
     this.isHearsay = false;
   }
 
-  /** Another member's `sharedMs`, as it was when the message left. */
+  /** Takes in another member's `sharedMs`, as it was when the message was sent. */
   told(timeMs: number, byLeader: boolean): void {
     const { sharedAtMs } = this;
     if (sharedAtMs !== undefined && !this.isHearsay && (this.isLeading || !byLeader)) return;
@@ -101,38 +101,39 @@ export class SlotClock {
 
   follow(): void {
     if (!this.isLeading) return;
-    // A time that nobody else went by was a guess.
+    // A time that was never shared with the group was only a guess: go back to the last stamp.
     const atMs = this.env.monotonicMs();
     this.set(this.sharedAtMs === undefined ? this.stampMs : this.slewedMs(atMs), atMs);
     this.isLeading = false;
   }
 
-  /** The state went back to one with this newest stamp. Time goes on. */
+  /** Called when the state was rolled back to one with this newest stamp. The running time is not set back. */
   wentBack(stampMs: number): void {
     this.stampMs = stampMs;
     this.leastMs = stampMs;
     this.leastAtMs = this.env.monotonicMs();
   }
 
-  /** For a new entry of this leader, in whole milliseconds. */
+  /** The stamp for a new entry of this leader, in whole milliseconds. It never decreases. */
   stamp(): number {
     this.madeMs = Math.max(this.madeMs, this.nowMs());
     return this.madeMs;
   }
 
-  /** Whole milliseconds. */
+  /** Slot time now, in whole milliseconds. */
   nowMs(): number {
     return this.timeAt(this.env.monotonicMs());
   }
 
-  /** As it was when the present request was taken up, or later. What it is used for counts only if the lease still holds. */
+  /** Slot time when the present request was taken up, or later. A result based on it counts only if the lease still holds afterwards. */
   latelyMs(): number {
     return this.timeAt(Math.max(this.atMs, this.env.latelyMs()));
   }
 
-  /** `atMs`: looked at once, for time that passes between two looks would be missing in what is counted. */
+  /** `atMs`: a single reading of the monotonic clock; time that passed between two readings would be lost. */
   private timeAt(atMs: number): number {
-    // Counted anew from here, so that a wall clock that jumps is followed from the jump on. Clocks cost as much as a small read does else.
+    // Count anew from here, so that a jump of the wall clock is followed only from then on. Not at every call: reading the clock costs as
+    // much as a small read.
     if (this.isLeading && atMs - this.atMs >= SLEW_EVERY_MS) this.set(this.slewedMs(atMs), atMs);
     return Math.floor(this.countedMs(atMs));
   }
@@ -147,7 +148,7 @@ export class SlotClock {
     return this.timeMs + atMs - this.atMs;
   }
 
-  /** Leaders may have drawn slot time back meanwhile, as far as they may. */
+  /** A lower bound for slot time, which allows for leaders having slewed it back at the full rate. */
   private leastAt(atMs: number): number {
     return this.leastMs + (1 - SLEW) * (atMs - this.leastAtMs);
   }

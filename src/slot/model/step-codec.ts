@@ -1,6 +1,6 @@
 /**
  * Steps as they are written in the log and between nodes: as commands whose names begin with a zero byte, which no client can send. That is
- * how version 859279b has them, but for `see`, `seen`, `names`, `quiet` and `transact`. Nothing else knows of these words.
+ * how version 859279b has them, except for `see`, `seen`, `names`, `quiet` and `transact`. No other file knows these names.
  *
  *   lock   unit terms key ...     terms: 1 or 0, whether it waits | `:` and how many keys, the last ones, are shared; nothing where none is
  *   rows   unit row ...           unit: empty for none. Without rows: confirm
@@ -29,7 +29,7 @@ import * as own from './own-records.js';
 import { keysOfStep, type LockStep, type SeenKeys, type SlotEffects, type Step } from './steps.js';
 import type { ScanPosition } from './txn.js';
 
-/** The first byte of such a name. */
+/** The first byte of a step's command name. */
 const STEP = 0;
 
 export function isWrittenStep(argv: Argv): boolean {
@@ -84,7 +84,7 @@ export function writtenStep(step: Step): Argv {
   }
 }
 
-/** Throws FormatError where it is none. */
+/** Throws FormatError if `argv` is not a valid step. */
 export function readStep(argv: Argv): Step {
   const input = new Words(argv);
   const name = input.next().toString('latin1', 1);
@@ -203,7 +203,7 @@ function listed(words: Argv): Buffer {
   return out.finish();
 }
 
-/** One after the other; each but the last ones must be there. */
+/** Reads a step's arguments in order. Throws FormatError if one is missing or left over. */
 class Words {
   private at = 0;
 

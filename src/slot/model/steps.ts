@@ -14,40 +14,40 @@ import type { ScanPosition } from './txn.js';
 
 export type Step = UnitStep | SlotStep | MetadataStep;
 
-/** `unit`: its name, which begins with its home's group. */
+/** `unit`: the unit's name, which begins with the group id of its home. */
 export type UnitStep =
   | LockStep
-  /** The rows under these names: of keys that the unit has locked; without a unit, of any key's record. */
+  /** Reads rows by name: of keys that the unit has locked or, without a unit, the record of any key. */
   | { readonly kind: 'readRows'; readonly unit: string | undefined; readonly rows: readonly Buffer[] }
-  /** Answered by a leader that is certain to lead still. With a unit: and if that has its locks. */
+  /** Confirms that this replica still leads and, with a unit, that the unit still has its locks. */
   | { readonly kind: 'confirm'; readonly unit: string | undefined }
-  /** Any keys' records, behind a mark of the moment. */
+  /** Reads the records of keys without locking them. The reply begins with a mark of that moment. */
   | { readonly kind: 'readKeys'; readonly keys: readonly Buffer[] }
   | CompareStep
   | ListStep
-  /** Whether no key at all was changed since. */
+  /** Checks that no key of the slot has changed since the mark. */
   | { readonly kind: 'compareSlot'; readonly unit: string | undefined; readonly mark: string }
   | CommitStep
-  /** Elsewhere than at home: takes over what the unit did to keys of this slot, and releases its locks. No effects: only releases. */
+  /** In a slot other than the home: applies the unit's effects on this slot, if any, and releases its locks. */
   | { readonly kind: 'finish'; readonly unit: string; readonly effects: Buffer }
-  /** At home: all other slots have finished. */
+  /** In the home: drops the kept effects, once all other slots have finished. */
   | { readonly kind: 'forget'; readonly unit: string }
-  /** At home: whether the unit was committed and is not forgotten, or may yet be committed. */
+  /** In the home: asks whether the unit may yet commit, or has committed and is not forgotten. */
   | { readonly kind: 'isOpen'; readonly unit: string };
 
-/** Takes the keys for a unit; answers what they hold. */
+/** Locks keys for a unit, and returns their records. */
 export interface LockStep {
   readonly kind: 'lock';
   readonly unit: string;
   /** Only this unit reads or changes them. */
   readonly exclusive: readonly Buffer[];
-  /** Everybody may read them, nobody changes them. */
+  /** Other requests may read these keys; none may change them. */
   readonly shared: readonly Buffer[];
-  /** For keys that others have locked. Else it is refused. */
+  /** Whether the step waits for keys that other units have locked. If not, it is refused. */
   readonly waits: boolean;
 }
 
-/** Whether the keys are as they were at each mark; then these rows of them, mostly pages. */
+/** Checks that the keys are unchanged since their marks, and then reads `rows` of them, mostly pages. */
 export interface CompareStep {
   readonly kind: 'compareKeys';
   readonly seen: readonly SeenKeys[];
@@ -59,17 +59,17 @@ export interface SeenKeys {
   readonly keys: readonly Buffer[];
 }
 
-/** The next keys from a position on, behind a mark of the moment, the slot's size, and where to go on. No `count`: only mark and size. */
+/** Lists the keys from a position on, with a mark of that moment, the slot's size and the next position. `count` 0: only mark and size. */
 export interface ListStep {
   readonly kind: 'listKeys';
   readonly unit: string | undefined;
   readonly from: ScanPosition;
   readonly count: number;
-  /** Others' writes wait so long: the unit has seen the slot change too often. */
+  /** How long other writes are paused, because the unit has found the slot changed too often. */
   readonly holdWritesMs: number;
 }
 
-/** At home: the unit is done. What it did to other slots is kept until they have finished. */
+/** In the home: commits the unit. Its effects on other slots are kept until those have finished. */
 export interface CommitStep {
   readonly kind: 'commit';
   readonly unit: string;
@@ -83,17 +83,17 @@ export interface SlotEffects {
   readonly effects: Buffer;
 }
 
-/** What the leader of a slot logs that is to be split or merged. */
+/** The steps that a leader logs to split or merge its slot. */
 export type SlotStep =
-  /** Large values that came here by RENAME get pages that lie where their key does. */
+  /** Copies the pages of large values that were renamed, so that they lie at their key's position. */
   | { readonly kind: 'copyPages'; readonly keys: readonly Buffer[] }
-  /** The slot keeps this interval; what is behind it is a new slot's. */
+  /** The slot keeps this interval; the positions after it go to the new slot. */
   | { readonly kind: 'split'; readonly interval: Interval; readonly newSlot: NewSlot }
-  /** That group is to be merged into this one; undefined: none is, after all. */
+  /** Announces that this group will be merged into the slot; undefined withdraws that. */
   | { readonly kind: 'expectMerge'; readonly groupId: number | undefined }
-  /** All that is here is to be another group's from now on. */
+  /** The slot gives up all its keys to the target group. */
   | { readonly kind: 'leave'; readonly target: MergeTarget }
-  /** The slot has this interval, with the keys of a group that has left. `livesBefore`: as in own-keys.ts. */
+  /** The slot grows to this interval, with the keys of a group that has left. `livesBefore`: see state/own-keys.ts. */
   | {
       readonly kind: 'merge';
       readonly interval: Interval;
@@ -109,12 +109,12 @@ export interface MetadataStep {
 
 const NO_EFFECTS = Buffer.alloc(0);
 
-/** The unit gives up its locks in a slot. */
+/** The step that releases a unit's locks in a slot without changing any key. */
 export function releaseStep(unit: string): UnitStep {
   return { kind: 'finish', unit, effects: NO_EFFECTS };
 }
 
-/** In the order in which a lock's reply has what they hold. */
+/** The keys that a step names. For a lock, in the order of the records in its reply. */
 export function keysOfStep(step: Step): readonly Buffer[] {
   switch (step.kind) {
     case 'lock':
@@ -138,28 +138,28 @@ export function lockOf({ exclusive, shared }: LockStep): Lock {
   return lock;
 }
 
-/** As how many arguments it counts: its effects are one, and may change many keys. */
+/** The cost of a step, counted in arguments. Effects count by the number of keys that they change. */
 export function weightOfStep(step: Step): number {
   if (step.kind === 'finish') return keysIn(step.effects);
   return step.kind === 'commit' ? keysIn(step.effects) + step.others.length : keysOfStep(step).length;
 }
 
-/** How many keys a unit's effects change: they begin with that. */
+/** The number of keys that a unit's effects change; it is their first field. */
 export function keysIn(effects: Buffer): number {
   return effects.length === 0 ? 0 : new ByteReader(effects).varint();
 }
 
-/** After it the slot has other keys. What it says of them must hold when it runs: no key dies with it. */
+/** Whether the step changes which keys the slot owns. Its entry removes no expired keys, so that the step's figures stay true. */
 export function changesInterval({ kind }: Step): boolean {
   return kind === 'split' || kind === 'leave' || kind === 'merge';
 }
 
-/** The unit counts on this slot from then on, also where it has no key here: its home may have none left. */
+/** Whether the unit depends on this slot after the step, even if it has no key here, as may be so for its home. */
 export function bindsUnit({ kind }: Step): boolean {
   return kind === 'lock' || kind === 'commit';
 }
 
-/** It is about all keys that the slot has. */
+/** Whether the step concerns all keys of the slot. */
 export function isOfWholeSlot({ kind }: Step): boolean {
   return kind === 'listKeys' || kind === 'compareSlot';
 }

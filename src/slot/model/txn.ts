@@ -32,7 +32,7 @@ export type KeyRecord = StringRecord | CollectionRecord | RowsRecord | BytesReco
 
 export interface StringRecord {
   readonly kind: 'string';
-  /** A long one lies in pages: its handle reads it. Put as a Buffer, whatever its length. */
+  /** A long string lies in pages, and is read through its handle. `put` takes a Buffer of any length. */
   readonly value: Buffer | LongString;
   /** Slot time in whole milliseconds since the epoch at which the key dies; undefined: never. */
   readonly expireAtMs: number | undefined;
@@ -46,7 +46,7 @@ export interface CollectionRecord {
 
 export interface RowsRecord {
   readonly kind: RowsKind;
-  /** What its commands know of it beside its rows; one character a byte. */
+  /** Metadata that the value's commands keep beside its rows; one character a byte. */
   readonly head: string;
   readonly body: Body;
   readonly expireAtMs: number | undefined;
@@ -56,61 +56,58 @@ export interface RowsRecord {
 export interface BytesRecord {
   readonly kind: ModuleKind;
   readonly head: string;
-  /** A short one has a character a byte. */
+  /** A short run is a string of one character a byte. */
   readonly bytes: string | LongString;
   readonly expireAtMs: number | undefined;
 }
 
-/**
- * Where a key stands among its slot's keys. They lie in hash order: `hash14 * 2^32 + hash32`, below 2^46; in a table by range in the order of
- * their names, and it is the name.
- */
+/** A key's place in the order of its slot's keys: `hash14 * 2^32 + hash32`, below 2^46, or in a table by range the key's name. */
 export type ScanPosition = number | string;
 
-/** A part of a slot's keys, to be met in their order. */
+/** A range of a slot's keys, to be visited in order. */
 export interface Walk {
   readonly from: ScanPosition;
-  /** Where it ends; undefined: at the slot's end. */
+  /** The end of the range; undefined: the end of the slot. */
   readonly to?: ScanPosition | undefined;
-  /** About so many keys at a time. */
+  /** About how many keys one call returns. */
   readonly count: number;
   /** From `to` down to `from`; of a table by range only. */
   readonly isBackwards?: boolean;
-  /** Names that it refuses count, and may be left out: nothing is made of them. */
+  /** A filter. Names that it rejects still count toward `count`, but may be left out of the result. */
   readonly wants?: WantedName | undefined;
 }
 
-/** Whether a name is wanted; it is in the bytes, from one place to another. */
+/** Whether the name in `bytes`, from `from` to `to`, is wanted. */
 export type WantedName = (bytes: Buffer, from: number, to: number) => boolean;
 
 export interface ScanPage {
   readonly keys: readonly { readonly key: Buffer; readonly kind: KeyRecord['kind'] }[];
-  /** Where to go on: the next `from`, or of a walk backwards the next `to`; undefined at its end. Keys that share a position are never parted. */
+  /** The next `from`, or for a backward walk the next `to`; undefined at the end. Keys that share a position come in the same page. */
   readonly next: ScanPosition | undefined;
 }
 
 export interface View {
-  /** The live record, or undefined where there is none or its time has come. */
+  /** The key's record; undefined if there is none or it has expired. */
   get(key: Buffer): KeyRecord | undefined;
-  /** A string that is short, one character a byte, as memory keeps it; undefined: `get` tells what there is. */
+  /** A short string as memory keeps it, one character a byte. undefined in all other cases: use `get` then. */
   shortText(key: Buffer): string | undefined;
   /** Names keys that the run will need, so that one fault loads them together. */
   prefetch(keys: readonly Buffer[]): void;
-  /** Live keys of the slot. */
+  /** The number of live keys in the slot. */
   size(): number;
-  /** From now on it is known whether these are touched; answers what a transaction shows for it (guard.ts). */
+  /** Starts tracking changes to these keys for WATCH. Returns the token that the transaction presents later (requests/guard.ts). */
   watch(keys: readonly Buffer[]): string;
   /** Marks the present state of the keys for `isUnchanged`; for units that read without locks. */
   mark(keys: readonly Buffer[]): string;
-  /** Nobody has changed them since, none has died, and no unit may have changed them elsewhere. */
+  /** Whether the keys have not changed or expired since the mark, and no unit has locked them to change them. */
   isUnchanged(keys: readonly Buffer[], mark: string): boolean;
-  /** `isUnchanged` of all keys of the slot; `unit`: who asks, and may have locked some. */
+  /** `isUnchanged` for all keys of the slot. Locks of `unit`, the caller, don't count. */
   isQuiet(mark: string, unit: string): boolean;
-  /** Its keys lie in the order of their names: the table is one by range. */
+  /** Whether the table is by range, so that its keys lie in the order of their names. */
   readonly isByRange: boolean;
-  /** The next keys of a walk; fewer than it wants, or none, do not mean the end: `next` does. */
+  /** The next keys of a walk. A short or empty page is not the end: only `next` shows that. */
   scan(walk: Walk): ScanPage;
-  /** What stands for a name in a SCAN cursor (state/cursors.ts). */
+  /** The number that stands for a name in a SCAN cursor (state/cursors.ts). */
   cursorOf(name: string): number;
   /** undefined: this replica doesn't know the cursor, or not any more. */
   nameOfCursor(cursor: number): string | undefined;
@@ -130,24 +127,24 @@ export interface View {
   /** For scripts, which name keys while they run: throws ForeignKeys where one may lie in another slot. `all`: all keys of the table. */
   claim(keys: readonly Buffer[] | 'all'): void;
   /**
-   * Runs a script's command as if its keys held nothing: memory lacks something of them. What it answers counts for nothing, and lets the
-   * script go on to show what else it needs.
+   * Runs a script's command as if its keys were empty, after a page fault on them. The reply is worthless, but lets the script go on and
+   * reveal which other keys it needs.
    */
   blindly<Result>(run: () => Result): Result;
   /** For units over several slots: what the engine would hold under these names (state/remote-rows.ts). */
   rows(names: readonly Buffer[]): readonly (Buffer | undefined)[];
-  /** What is remembered under a name that no client sees (state/internal-records.ts). Never a page fault. */
+  /** Reads an internal record, which no client sees (model/internal-records.ts). Never a page fault. */
   internal(name: string): Buffer | undefined;
-  /** In the order of their bytes. */
+  /** The names of internal records that begin with the prefix, in byte order. */
   internalNames(prefix: string): readonly string[];
-  /** Size of all their values together. */
+  /** The total size of the values of internal records whose names begin with the prefix. */
   internalBytes(prefix: string): number;
 }
 
 export interface Txn extends View {
   /** Makes or replaces the key whole, expiry included. */
   put(key: Buffer, record: KeyRecord): void;
-  /** Whether a live key was there. */
+  /** Returns whether a live key was there. */
   delete(key: Buffer): boolean;
   /** Removes every key of the slot. */
   clear(): void;
@@ -158,28 +155,28 @@ export interface Txn extends View {
   editItems(key: Buffer): EditableItems;
   editStream(key: Buffer, kind?: RowsKind): EditableStream;
   editSparseBytes(key: Buffer, kind: ModuleKind): EditableSparseBytes;
-  /** Says something to whoever listens, once the entry is applied; not if the command fails. */
+  /** Sends a message or key event to its subscribers once the entry is applied, unless the command fails. */
   publish(notice: Notice): void;
-  /** From now on what is done to keys is remembered; the answer tells it. undefined: nobody wants to hear of it. */
+  /** Starts recording changes to keys, and returns a function that lists them. undefined if no client listens to key events. */
   followChanges(): (() => readonly KeyChange[]) | undefined;
-  /** Gives `to` what `from` holds, expiry included. False where there is nothing. */
+  /** Copies the value and expiry of `from` to `to`. False if `from` doesn't exist. */
   copy(from: Buffer, to: Buffer): boolean;
   /**
-   * Gives `to` in another table what `from` holds here. False where there is nothing, or something that must stay there. One slot has no
-   * other table: only a unit can do it (node/units/unit-txn.ts).
+   * Copies `from` to the key `to` of another table. False if `from` doesn't exist, or `to` exists and must not be replaced. Only a unit has
+   * this method, since a slot knows no other table (node/units/unit-txn.ts).
    */
   copyInto?(tableId: number, from: Buffer, to: Buffer, how: CopyInto): boolean;
   /** Applies what a unit did to keys of this slot (state/remote-rows.ts). */
   takeOver(effects: Buffer): void;
-  /** undefined forgets it. */
+  /** Sets an internal record; undefined removes it. */
   putInternal(name: string, value: Buffer | undefined): void;
-  /** Remembers how things stand; what it returns goes back there, should what follows fail. The newest first, and each once. */
+  /** Returns a function that undoes all changes made after this call. Call such functions newest first, and each at most once. */
   savepoint(): () => void;
 }
 
 export interface CopyInto {
   readonly mayReplace: boolean;
-  /** As which it is told there. */
+  /** The key event that is published for the destination key. */
   readonly event: string;
 }
 
@@ -194,18 +191,18 @@ export interface KeyEvent {
   readonly key: Buffer;
   readonly eventClass: string;
   readonly event: string;
-  /** The session that did it, where that is known. */
+  /** The session that caused the event, if known. */
   readonly writer?: string;
 }
 
-/** All of a slot may have changed: for those who follow changes, and no event of Redis. */
+/** Means that any key of a slot may have changed. For clients that follow changes; Redis has no such event. */
 export const ANY_KEY: KeyEvent = { key: Buffer.alloc(0), eventClass: '-', event: 'any' };
 
 export type Notice = ChannelMessage | KeyEvent;
 
 export interface KeyChange {
   readonly key: Buffer;
-  /** Where its time has come it is dead, although it is there. */
+  /** The key before the change. It may have expired already, without having been removed. */
   readonly before: KeyFacts | undefined;
   readonly after: KeyFacts | undefined;
 }
@@ -215,7 +212,7 @@ export interface KeyFacts {
   readonly expireAtMs: number | undefined;
 }
 
-/** A user whom operators have limited. What a script calls is decided where it runs, on every replica alike: so the rights travel with its call. */
+/** A user with limited rights. Every replica must decide alike what a script may call, so the rights are logged with the command. */
 export interface ScriptUser {
   readonly name: string;
   /** As ACL writes them, without passwords. */
@@ -231,25 +228,25 @@ export interface ReadContext {
    * position in it.
    */
   readonly random: Random;
-  /** A script calls no more than this user may; undefined: everything. */
+  /** The user whose rights limit a script's calls; undefined: no limit. */
   readonly user?: ScriptUser | undefined;
 }
 
 export interface WriteContext extends ReadContext {
   /** The Raft index of the entry. */
   readonly index: number;
-  /** The cluster's feature level when the entry was made: what a handler does differently since a later one, it does by this. */
+  /** The cluster's feature level when the entry was made. A handler whose behaviour changed between levels chooses by this. */
   readonly rules: number;
 }
 
-/** Thrown by `claim`: the run has to begin anew as a unit over several slots. Nothing of it stands. */
+/** Thrown by `claim`: the run's effects are dropped, and it starts again as a unit over several slots. */
 export class ForeignKeys {}
 
 /** Thrown by a View whose memory lacks something. Caught by the slot, never by a handler. */
 export class PageFault {
   constructor(
     readonly needs: readonly PageNeed[],
-    /** It is another View's memory than that on which the command runs. */
+    /** True if the data is missing in another View than the one on which the command runs. */
     readonly isElsewhere = false,
   ) {}
 }
@@ -269,7 +266,7 @@ export type PageNeed =
   | { readonly kind: 'expiries' }
   /** A read met a key whose time has come but whose death is not logged yet: it waits for a clock entry. */
   | { readonly kind: 'clock'; readonly untilMs: number }
-  /** It reads so many entries of collections in one go that the node has to tell its peers first how long it will be silent. */
+  /** The run reads so many entries of collections without a break that the node must first announce its silence to its peers. */
   | { readonly kind: 'silence'; readonly entries: number }
-  /** Only an entry of the log may do it. */
+  /** The command would write, so it must go through the log. */
   | { readonly kind: 'log' };

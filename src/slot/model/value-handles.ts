@@ -5,7 +5,7 @@
  * not read. Nothing may be edited while an iteration over it is under way. An editing handle makes the key with the first element
  * and removes it with the last one; a stream may be empty.
  *
- * Left out: whose key is of which type. A handler looks (View.get) before it opens a handle; a handle of the wrong kind is a bug.
+ * Left out: type checks. A handler checks the type (View.get) before it opens a handle; a handle of the wrong kind is a bug.
  */
 
 export interface Pair {
@@ -16,16 +16,16 @@ export interface Pair {
 /** A string's bytes. */
 export interface Text {
   readonly length: number;
-  /** The bytes `from` to `to`, without the last; all of them exist. Only their pages are read. */
+  /** The bytes from `from` up to but excluding `to`, which must all exist. Only their pages are read. */
   slice(from: number, to: number): Buffer;
 }
 
 export interface EditableText extends Text {
-  /** Also beyond the end: what lies between becomes zeros. */
+  /** May write beyond the end: the gap is filled with zeros. */
   write(at: number, bytes: Buffer): void;
 }
 
-/** What becomes of a key; undefined takes it away. */
+/** A key's new value; undefined deletes the key. */
 export interface Change {
   readonly key: Buffer;
   readonly value: Buffer | undefined;
@@ -38,23 +38,23 @@ export type Direction = 'up' | 'down';
 export interface Ordered {
   readonly count: number;
   get(key: Buffer): Buffer | undefined;
-  /** In one pass, whatever their order. */
+  /** Looks up all keys in one pass; they may come in any order. */
   getAll(keys: readonly Buffer[]): readonly (Buffer | undefined)[];
   at(rank: number): Pair | undefined;
-  /** How many keys are below this one, which need not be there. */
+  /** The number of keys that sort before this one, which need not exist. */
   below(key: Buffer): number;
-  /** From the pair at `rank` on. `most`: no more than so many, nearly all of which will be read; they are loaded together. */
+  /** Iterates from the pair at `rank`. `most`: an upper bound on the pairs, of which nearly all will be read; they are loaded together. */
   from(rank: number, direction: Direction, most?: number): Iterable<Pair>;
   /** Loads what the run will need of these ranks, together. */
   prefetchRanks(ranks: readonly number[]): void;
 }
 
 export interface EditableOrdered extends Ordered {
-  /** Answers the value that was there. */
+  /** Returns the previous value. */
   put(key: Buffer, value: Buffer): Buffer | undefined;
-  /** Answers the value that was there. */
+  /** Returns the previous value. */
   delete(key: Buffer): Buffer | undefined;
-  /** In one pass; in the order of their keys, each key once. Answers the value that each had. */
+  /** Applies the changes in one pass; they must be sorted by key, each key once. Returns each key's previous value. */
   change(changes: readonly Change[]): readonly (Buffer | undefined)[];
   /** Removes the pairs with `from` <= rank < `to`. */
   deleteRange(from: number, to: number): void;
@@ -64,14 +64,14 @@ export interface EditableOrdered extends Ordered {
 export interface Fields {
   readonly count: number;
   get(name: Buffer): Buffer | undefined;
-  /** In one pass. */
+  /** Looks up all names in one pass. */
   getAll(names: readonly Buffer[]): readonly (Buffer | undefined)[];
   /** Pairs at these ranks in hash order, which is how random ones are picked. All of the ranks exist. */
   atAll(ranks: readonly number[]): Pair[];
   all(): Iterable<Pair>;
-  /** All members of a set or a sorted set as they are kept, each with its place in hash order. For `putKept`, which then need not work it out. */
+  /** All members of a set or sorted set in stored form, with their hashes, so that `putKept` need not compute these again. */
   kept(): Iterable<Pair>;
-  /** About `count` from a position in hash order (0 <= position < 2^32); names that share a position are never parted. */
+  /** About `count` pairs from a position in hash order (0 <= position < 2^32). Names that share a position come in the same page. */
   scan(position: number, count: number): FieldPage;
   /** For a hash: when each of these fields dies; undefined: never, or it isn't there. */
   expiries(names: readonly Buffer[]): readonly (number | undefined)[];
@@ -94,31 +94,31 @@ export interface FieldPage {
 export interface EditableFields extends Fields {
   put(name: Buffer, value: Buffer): Buffer | undefined;
   delete(name: Buffer): Buffer | undefined;
-  /** In one pass, as if one after the other. Answers how many names are new. */
+  /** Puts the pairs in one pass, with the same result as one by one. Returns how many names are new. */
   putAll(pairs: readonly Pair[]): number;
-  /** The same of members as other sets keep them. */
+  /** `putAll` for members in stored form (`kept`). */
   putKept(members: readonly Pair[]): number;
-  /** In one pass. Answers how many were there. */
+  /** Deletes in one pass. Returns how many of the names existed. */
   deleteAll(names: readonly Buffer[]): number;
-  /** For a hash: each field is there and named once. A field that is put again has no expiry. */
+  /** For a hash: sets the expiries of fields, which must exist and be named once. Putting a field again removes its expiry. */
   expire(expiries: readonly FieldExpiry[]): void;
 }
 
-/** A sorted set: `scores` are pairs of score and member in one key (see sortKey in keys.ts), without values. */
+/** A sorted set: `scores` are pairs of score and member in one key (see sortKeyOf in keys.ts), without values. */
 export interface Sorted {
   readonly members: Fields;
   readonly scores: Ordered;
 }
 
 export interface EditableSorted extends Sorted {
-  /** `score` as eight sortable bytes. Answers the score that was there. */
+  /** `score`: eight sortable bytes. Returns the previous score. */
   put(member: Buffer, score: Buffer): Buffer | undefined;
   delete(member: Buffer): Buffer | undefined;
-  /** Members with their scores, in one pass, as if one after the other. Answers how many members are new. */
+  /** Puts members with their scores in one pass, with the same result as one by one. Returns how many members are new. */
   putAll(scored: readonly Pair[]): number;
-  /** The same of members as other sets keep them. `join` makes one score of two that a member is given. */
+  /** `putAll` for members in stored form (`kept`). `join` combines two scores that are given for one member. */
   putKept(scored: readonly Pair[], join: (earlier: Buffer, later: Buffer) => Buffer): number;
-  /** In one pass. Answers how many were there. */
+  /** Deletes in one pass. Returns how many of the members existed. */
   deleteAll(members: readonly Buffer[]): number;
   /** Deletes by rank in the order of scores. */
   deleteRange(from: number, to: number): void;
@@ -128,22 +128,22 @@ export interface EditableSorted extends Sorted {
 export interface Items {
   readonly count: number;
   at(rank: number): Buffer | undefined;
-  /** As that of Ordered. */
+  /** See `Ordered.from`. */
   from(rank: number, direction: Direction, most?: number): Iterable<Buffer>;
-  /** Where the item stands, among those that `from` would give: the ranks, each when it is asked for. */
+  /** Yields, lazily, the ranks at which `item` occurs among the items that `from` would give. */
   ranksOf(item: Buffer, rank: number, direction: Direction, most?: number): Iterable<number>;
 }
 
 export interface EditableItems extends Items {
   set(rank: number, item: Buffer): void;
-  /** Before the item that has this rank, in this order; `rank` = count appends. */
+  /** Inserts the items, in their order, before the item at `rank`; `rank` = count appends. */
   insert(rank: number, items: readonly Buffer[]): void;
   deleteRange(from: number, to: number): void;
 }
 
 /**
- * A stream: a head, and rows in the order of their keys. It exists by its head, with rows or without. What both mean is for the commands
- * to say (commands/streams/rows.ts).
+ * A stream: a head, and rows in the order of their keys. It exists as long as it has a head, even without rows. Its commands define what
+ * both mean (commands/streams/rows.ts).
  */
 export interface Stream {
   /** undefined: there is no stream. */
@@ -155,33 +155,33 @@ export interface Stream {
 
 export interface EditableStream extends Stream {
   /**
-   * In one pass, as if one after the other. `head` takes the place of the one before, and makes the stream where there is none.
-   * Answers by how many bytes the rows have grown.
+   * Applies the changes in one pass, with the same result as one by one. `head` replaces the head, and creates the stream if there is none.
+   * Returns by how many bytes the rows have grown.
    */
   write(changes: readonly Change[], head?: Buffer): number;
-  /** The key counts as written, though nothing of it is different. */
+  /** Marks the key as written without changing it. */
   touch(): void;
-  /** Other rows take the place of all that were there; the key keeps its expiry. */
+  /** Replaces all rows and the head; the key keeps its expiry. */
   replace(rows: readonly Pair[], head: Buffer): void;
   /** Deletes by rank among the rows. */
   deleteRange(from: number, to: number): void;
 }
 
-/** A head, and beside it a long run of bytes, in which what was never written is zeros. It exists by its head. */
+/** A head and a long run of bytes, in which unwritten bytes are zero. The value exists as long as it has a head. */
 export interface SparseBytes {
   /** undefined: there is no value. */
   readonly head: Buffer | undefined;
   readonly length: number;
   /** All of it is in memory: there is nothing to load ahead. */
   readonly isLoaded: boolean;
-  /** Names places that the run will look at, so that one fault loads them together. */
+  /** Names offsets that the run will read, so that one fault loads them together. */
   prefetch(places: readonly number[]): void;
   at(place: number): number;
-  /** The bytes `from` to `to`, without the last. */
+  /** The bytes from `from` up to but excluding `to`. */
   slice(from: number, to: number): Buffer;
 }
 
-/** What is changed is seen by this handle at once, and by others after `save`. */
+/** Changes are visible through this handle at once, and through others after `save`. */
 export interface EditableSparseBytes extends SparseBytes {
   set(place: number, byte: number): void;
   write(place: number, bytes: Buffer): void;

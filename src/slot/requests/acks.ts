@@ -1,30 +1,30 @@
 /**
- * Answers, at the leader, how many other members have an entry on their disks: for WAIT.
+ * For WAIT: the leader answers how many other members have an entry on their disks.
  *
- * The leader knows it by Raft's `match`, which a member acknowledges only once its disk has it. An entry that is not in the leader's
- * log was lost with another leader: nobody counts for it, and nobody ever will. One that is compacted can't be looked up: then
- * the leader of its own term still knows it for its own, and in a quorum group it was committed when it was answered. In an async
- * group another leader says nobody, rather than what it can't prove.
+ * It counts by Raft's `match`, which grows only once a member's disk has the entry. An entry that is not in the leader's log was lost in a
+ * change of leader: its count is 0 for good. A compacted entry can't be looked up. It counts as present if it is of the leader's own term,
+ * or if the group is a quorum group, where it was committed before it was answered. Otherwise the leader can't prove that it has the entry,
+ * and answers 0.
  */
 import type { PeerProgress } from '../../raft/progress.js';
 
 export interface AckQuestion {
   readonly index: number;
   readonly term: number;
-  /** Enough: then it is answered at once. */
+  /** The question is answered as soon as this many members have the entry. */
   readonly needed: number;
-  /** Then it is answered with what there is. */
+  /** At this time the question is answered with the count reached so far. */
   readonly deadlineMs: number;
   answer(answer: AckAnswer): void;
 }
 
 export type AckAnswer =
-  /** `lost`: more will never come. */
+  /** `lost`: the leader's log lacks the entry, so the count will never grow. */
   | { readonly kind: 'acks'; readonly count: number; readonly lost: boolean }
-  /** Not the leader: another one may know. */
+  /** This replica doesn't lead, is outdated, or has too many questions waiting. */
   | { readonly kind: 'refused' };
 
-/** What is asked of Raft. */
+/** The parts of Raft that are used here. */
 export interface AckSource {
   readonly status: { readonly term: number; readonly commitIndex: number };
   readonly peers: readonly PeerProgress[];
@@ -44,14 +44,14 @@ export class Acks {
     return this.waiting.length;
   }
 
-  /** A leader that was succeeded and has not heard of it knows nothing of its successor's writes, least of all that they are lost. */
+  /** Refuses a question about a later term: a deposed leader would wrongly report its successor's writes as lost. */
   add(question: AckQuestion): void {
     const isOurs = question.term <= this.raft.status.term;
     if (isOurs && this.waiting.length < this.questionsMax) this.waiting.push(question);
     else question.answer({ kind: 'refused' });
   }
 
-  /** Members may have acknowledged more. */
+  /** Answers the questions whose entry has enough acknowledgements by now, or is lost. */
   look(): void {
     if (this.waiting.length === 0) return;
     this.waiting = this.waiting.filter((question) => {
@@ -73,14 +73,14 @@ export class Acks {
     for (const question of this.waiting.splice(0)) question.answer({ kind: 'refused' });
   }
 
-  /** Other leaders' entries stand at the same indexes: what the members have there counts only if it is this one. */
+  /** Counts by index, but only if the leader's log has this very entry there, and not one of another term. */
   private answerTo(question: AckQuestion): Extract<AckAnswer, { kind: 'acks' }> {
     const lost = !this.has(question);
     const count = lost ? 0 : this.raft.peers.filter(({ match }) => match >= question.index).length;
     return { kind: 'acks', count, lost };
   }
 
-  /** Is the entry, which was answered, in this leader's log? */
+  /** Whether this leader's log holds the entry, whose write was answered earlier. */
   private has({ index, term }: AckQuestion): boolean {
     const { status } = this.raft;
     const isCommitted = !this.isAsync && index <= status.commitIndex;

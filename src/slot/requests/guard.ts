@@ -1,21 +1,20 @@
 /**
- * Whether a transaction may be done whose client has watched keys (WATCH).
+ * Decides whether a transaction may run whose client has watched keys (WATCH).
  *
- * The leader looks when it takes the transaction in, behind everything that was taken before: what was proposed and is not applied yet counts as
- * touching the keys that it names, all keys where it names none. Keys and fields that die by themselves are touched by nobody: their time is
- * compared with that of the entry (proposals.ts).
+ * The leader checks when it takes the transaction in. Earlier writes that are not applied yet count as touching the keys that they name, or
+ * all keys if they name none. No write touches a key or field that expires: its expiry is compared with the entry's stamp (proposals.ts).
  */
 import { type Group, keysOf, namesNoKey, type WatchedKeys } from '../model/group.js';
 import { nameOf } from '../model/keys.js';
 import type { StateMachine } from '../model/machine.js';
 import { untilMsOf, type Watches } from '../state/watches.js';
 
-/** Slot time from which on something of what is watched isn't there any more. */
+/** The slot time at which the first of the watched keys, or a field of one, expires. */
 export function diesAtMs(watched: readonly WatchedKeys[]): number {
   return Math.min(...watched.map(({ token }) => untilMsOf(token)));
 }
 
-/** `pending`: writes that were taken before, and are not applied. */
+/** Whether no write has touched the watched keys. `pending`: earlier writes that are not applied yet. */
 export function areUntouched(
   watched: readonly WatchedKeys[],
   watches: Watches,
@@ -26,7 +25,7 @@ export function areUntouched(
   if (!watched.every(({ token }, at) => watches.isUntouched(names[at]!, token))) return false;
   const all = new Set(names.flat());
   for (const group of pending) {
-    // The keys that units may change are locked, or this request would still wait.
+    // A unit locks the keys that it changes: if they included a watched one, this request would still be in the lock queue.
     if (group.kind === 'step') continue;
     if (namesNoKey(group, machine) || keysOf(group, machine).some((key) => all.has(nameOf(key))))
       return false;

@@ -1,4 +1,4 @@
-/** Whether a slot has what a request is about. What it has changes only where its table's slots are split or merged. */
+/** Whether a slot owns the keys of a request. Its keys change only when it is split or merged. */
 import type { Group } from '../model/group.js';
 import type { StateMachine } from '../model/machine.js';
 import { hasKey, type Interval, isSame } from '../model/position.js';
@@ -7,7 +7,7 @@ import type { OwnKeys } from '../state/own-keys.js';
 
 interface Asked {
   readonly group: Group;
-  /** What names no key is for all of these, as far as who asks knows. */
+  /** The slot's interval according to the sender. A command that names no key is meant for all of it. */
   readonly meant?: Interval | undefined;
 }
 
@@ -22,7 +22,7 @@ export function isHere(
   const isWhole = !isEmptied && isSame(meant, all);
   if (group.kind === 'step') {
     const { step } = group;
-    // What an emptied slot remembers is lost with it.
+    // A slot that has left all its keys to another is about to go, and a unit's lock or commit would be lost with it.
     if (isEmptied && bindsUnit(step)) return false;
     return isOfWholeSlot(step) ? isWhole : keysOfStep(step).every(isOwn);
   }

@@ -1,21 +1,21 @@
 /**
- * The order among the requests of one session, at one slot.
+ * Keeps the requests of one session in order, at one slot. Each session has a *lane*.
  *
- * A read waits for the session's earlier writes. A write waits for nobody: earlier reads that are still open when it is applied
- * run right before it (placed-reads.ts). Only reads that could hold up the whole slot there are waited for beforehand: those that
- * look at all keys, and those that wait for the disk.
+ * A read waits for the session's earlier writes. A write normally doesn't wait: earlier reads that are still open when it is applied run
+ * right before it (placed-reads.ts). It does wait for reads that would hold up the whole slot there (*barriers*): those of all keys, and
+ * those that wait for the disk.
  *
- * Lanes with nothing on them are kept, some of them. A map that is emptied and filled again for each request makes a new table of its
- * own each time, among the old objects where the map is old: a full collection's work, for nothing.
+ * Some idle lanes are kept. A map that is emptied and refilled for each request allocates a new hash table each time, in V8's old
+ * generation if the map is old, and only a full garbage collection frees it.
  */
 import type { Lane, SlotRequest, TakenRead, TakenWrite } from './request.js';
 
-/** More than that, and those with nothing on them go. */
+/** With this many lanes, the idle ones are dropped. */
 const LANES_MAX = 64;
 
 export class Lanes<R> {
   private readonly lanes = new Map<string, Lane<R>>();
-  /** So many in use are no reason to look through all of them for each new one. */
+  /** Grows with the lanes in use, so that not every new lane causes a search for idle ones. */
   private lanesMax = LANES_MAX;
 
   get size(): number {
@@ -38,26 +38,26 @@ export class Lanes<R> {
     return lane;
   }
 
-  /** Whether something of this session is taken and not answered. */
+  /** Whether the session has requests under way here. */
   hasOf(session: string): boolean {
     const lane = this.lanes.get(session);
     return lane !== undefined && !isIdle(lane);
   }
 
-  /** Reads that may be waiting for the disk: what is loaded may be of a state that is another by then, without their keys. */
+  /** The open barrier reads, which may be waiting for the disk. When the load ends, the state may have been replaced by one without their keys. */
   *loading(): Iterable<TakenRead<R>> {
     for (const { reads } of this.lanes.values())
       for (const read of reads ?? []) if (read.isBarrier && !read.settled) yield read;
   }
 
-  /** Reads that may run but for the writes before them. */
+  /** Reads that wait only for their session's earlier writes. */
   *parked(): Iterable<TakenRead<R>> {
     for (const { reads } of this.lanes.values()) {
       for (const read of reads ?? []) if (read.isParked && !read.settled) yield read;
     }
   }
 
-  /** Forgets all of them, and answers what was held back, in the order of the sessions. */
+  /** Drops all lanes, and returns the requests that they held back, session by session. */
   takeHeld(): SlotRequest<R>[] {
     const held = [...this.lanes.values()].flatMap((lane) => lane.held?.splice(0) ?? []);
     this.lanes.clear();
@@ -78,7 +78,7 @@ export function admissible<R>(lane: Lane<R>, request: SlotRequest<R>): boolean {
   return request.kind === 'read' || lane.barriers === 0;
 }
 
-/** The reads that stand at the front of the lane, without those that are answered. */
+/** Drops answered reads from the front of the lane, and returns the rest. Later ones among these may be answered, too. */
 export function openReads<R>(lane: Lane<R>): readonly TakenRead<R>[] {
   const { reads } = lane;
   if (reads === undefined) return NONE;
@@ -88,7 +88,7 @@ export function openReads<R>(lane: Lane<R>): readonly TakenRead<R>[] {
 
 const NONE: readonly never[] = [];
 
-/** Reads still open that the write's session sent before it. */
+/** The unanswered reads that the write's session sent before it. */
 export function openBefore<R>({ lane, ordinal }: TakenWrite<R>): readonly TakenRead<R>[] {
   if (lane.readsOut === 0) return NONE;
   const open: TakenRead<R>[] = [];

@@ -1,14 +1,14 @@
 /**
- * Requests that wait, before the slot takes them, for units over several slots to let go of their keys.
+ * Holds requests back, before the slot takes them, while units over several slots have their keys locked.
  *
- * - A write waits until the entry is logged that lets go of its keys: it comes behind that.
- * - A read waits until that entry is applied. Of one key it may see what was there before a lock that is newer than itself; several it must see
- *   as they were at one moment.
- * - Who looks at the whole slot waits for the locks that were there when it came, and a write of the whole slot for all, while no further
- *   lock is taken.
+ * - A write waits until the lock's release is logged, and so follows it in the log.
+ * - A read waits until the release is applied. A read of one key ignores locks that came after it, and sees the old value. A read of
+ *   several keys waits for those, too, since it must see all its keys at one moment.
+ * - A read of the whole slot (KEYS, DBSIZE) waits for the locks that existed when it arrived. A write of the whole slot (FLUSHDB) waits
+ *   for all locks, and no further lock is granted meanwhile.
  *
- * A session's later requests wait behind its earlier ones. A lock doesn't pass what waits for the same keys and came before it. All are refused when
- * their time is over: what the unit waits for may be a slot without a majority.
+ * A session's later requests wait behind its earlier ones. A lock doesn't overtake an earlier request that waits for the same keys. A
+ * request is refused at its deadline: the unit that has its keys may be waiting for a slot without a majority.
  */
 import type { Env, Timer } from '../../env.js';
 import { type Group, keysNamedBy, namesNoKey } from '../model/group.js';
@@ -29,37 +29,35 @@ interface Waiting<R> {
   readonly request: SlotRequest<R>;
   readonly wanted: Wanted | undefined;
   /**
-   * The newest lock that was there when it came. undefined while a new leader has not applied what its forerunners may have logged: the unit
-   * of any lock in there may have been done before it came.
+   * Ordinal of the newest lock when the request arrived. undefined until a new leader has applied the entries of earlier terms: any lock in
+   * them may belong to a unit that committed before the request arrived.
    */
   newestLock: number | undefined;
 }
 
-/** Between two looks for those whose time is over. */
+/** Time between two checks for requests past their deadline. */
 const SWEEP_MS = 10;
 
 export interface LockQueueHost<R> {
-  /**
-   * Leads, and has applied all that earlier leaders may have logged: then every lock is known from the moment at which it is taken in.
-   */
+  /** Whether this replica leads and has applied all entries of earlier terms. Only then does it know every lock. */
   isReady(): boolean;
   take(request: SlotRequest<R>): void;
 }
 
 export class LockQueue<R> {
   private waiting: Waiting<R>[] = [];
-  /** How many of them each session has. */
+  /** Number of requests in `waiting`, by session. */
   private readonly sessions = new Map<string, number>();
-  /** Keys that they want, where no later lock may come first. */
+  /** The keys that waiting requests need: no later lock may take them first. */
   private readonly wanted = new LockTable<Waiting<R>>();
-  /** Behind them, while the queue is looked through: those that were not looked at yet. */
+  /** The requests that the running `passAll` has not checked yet. They come after those in `waiting`. */
   private unseen: Waiting<R>[] = [];
-  /** As it was when the queue was last looked through. */
+  /** The conditions at the last `look`: while they stay the same, checking the requests again is useless. */
   private seen = { freed: 0, isReady: false };
   private timer: Timer | undefined;
-  /** For a unit that looks at the whole slot, and would never find it unchanged: others' writes wait for a moment. */
+  /** Set while other writes are paused for a unit that reads the whole slot, and would otherwise never find it unchanged. */
   private held: { readonly unit: string | undefined } | undefined;
-  /** No unit gets its first lock here: the slot is about to be split. */
+  /** True while the slot is about to be split or merged: no unit gets its first lock here. */
   private isClosing = false;
 
   constructor(
@@ -73,7 +71,7 @@ export class LockQueue<R> {
     return this.waiting.length + this.unseen.length;
   }
 
-  /** Whether a read that comes now may be answered without a further look. */
+  /** Whether a read that arrives now may bypass this queue. */
   isFree(session: string, group: Group): boolean {
     this.heed(group);
     if (this.isQuiet) return this.host.isReady();
@@ -83,8 +81,8 @@ export class LockQueue<R> {
   }
 
   /**
-   * Whether a read that is about to run was taken before a lock that is there now. At a leader it may see one key as it was, but not
-   * beside others as they are; a follower doesn't know what was there first.
+   * Whether a read that was taken earlier must not run now, because of a lock. At the leader a read of one key may still see the old value,
+   * but a read of several must not mix old values with new ones. A follower can't tell whether the read or the lock came first.
    */
   isLate({ here, group }: SlotRequest<R>): boolean {
     if (this.locks.isEmpty) return false;
@@ -92,13 +90,13 @@ export class LockQueue<R> {
     return mayBeOld && this.isHidden(group, here ? this.locks.newest : 0);
   }
 
-  /** Whether a lock that came later is there already: the request was taken and, behind others of its session, is in no entry yet. */
+  /** Whether a request that its lane held back (lanes.ts) is blocked by a lock that was granted meanwhile. */
   isOvertaken({ group, kind }: SlotRequest<R>): boolean {
     if (kind === 'read') return this.isHidden(group, this.locks.newest);
     return group.kind !== 'step' && this.isTaken(group, undefined);
   }
 
-  /** Takes it, now or later, or refuses it. */
+  /** Passes the request on to the slot, now or later, or refuses it. */
   add(request: SlotRequest<R>): void {
     this.heed(request.group);
     const wanted = wantedBy(request.group);
@@ -106,12 +104,12 @@ export class LockQueue<R> {
       return this.pass(request, wanted);
     const isKnown = request.here || this.host.isReady();
     const one = { request, wanted, newestLock: isKnown ? this.locks.newest : undefined };
-    // An answer that is given while the queue is looked through may bring the session's next request.
+    // A reply given during `passAll` may bring the session's next request: it must stay behind those not checked yet.
     if (this.unseen.length > 0) this.unseen.push(one);
     else this.takeIn(one);
   }
 
-  /** These stand in the leader's log now, in this order, before all that is taken from now on. */
+  /** Called when the leader has appended these writes to its log, in this order. Every request taken from now on follows them. */
   logged(writes: readonly TakenWrite<R>[]): void {
     if (this.locks.isEmpty) return;
     for (const { request } of writes) if (request.group.kind === 'step') this.stepLogged(request.group.step);
@@ -136,7 +134,7 @@ export class LockQueue<R> {
     return this.host.isReady() && this.unitFreedBy(group) !== undefined;
   }
 
-  /** The unit that has keys here and lets go of them by this step. undefined also where another such step is under way. */
+  /** The unit whose locks here this step releases. undefined also if another release of that unit is under way. */
   private unitFreedBy(group: Group): string | undefined {
     const unit = group.kind === 'step' ? releasedBy(group.step) : undefined;
     return unit !== undefined && this.locks.hasUnit(unit) && !this.locks.ending.has(unit) ? unit : undefined;
@@ -156,7 +154,7 @@ export class LockQueue<R> {
     for (const { request } of all) refuse(request, why);
   }
 
-  /** Only so that it gets on: what the unit has seen is looked at once more in any case. */
+  /** Pauses other writes if a `listKeys` step asks for it. This only helps the unit to finish: its reads are validated later in any case. */
   private heed(group: Group): void {
     if (group.kind !== 'step' || group.step.kind !== 'listKeys' || this.held !== undefined) return;
     const { unit, holdWritesMs } = group.step;
@@ -183,7 +181,7 @@ export class LockQueue<R> {
     return this.size === 0 && this.locks.isEmpty && !this.isClosing;
   }
 
-  /** Called again by what it does, it leaves the rest to the call that is under way. */
+  /** Checks all waiting requests again, in order. A reentrant call leaves the work to the call that is under way. */
   private passAll(): void {
     const isUnderWay = this.unseen.length > 0;
     this.unseen = [...this.takeWaiting(() => true), ...this.unseen];
@@ -193,7 +191,7 @@ export class LockQueue<R> {
 
   private takeIn(one: Waiting<R>): void {
     if (this.mayPass(one)) return this.pass(one.request, one.wanted);
-    // A unit that has other keys: two could wait for each other (node/units/lock-set.ts). One whose last step is here waits for no other.
+    // The unit has keys elsewhere, so waiting could deadlock (node/units/lock-set.ts). It may wait for a unit that is already releasing its locks.
     if (one.wanted?.step.waits === false && !this.mayPass(one, true)) return refuse(one.request, 'busy');
     this.waiting.push(one);
     this.count(one, 1);
@@ -217,14 +215,14 @@ export class LockQueue<R> {
     else this.sessions.set(session, count);
   }
 
-  /** What must be free for it at one moment, though others might have it in turn for ever. */
+  /** The keys that must all be free at once for the request. They are reserved, or units could lock them in turn for ever. */
   private neededBy({ kind, group }: SlotRequest<R>): Lock | undefined {
     const keys = keysNamedBy(group, this.machine);
     if (kind === 'read' && keys.length < 2) return undefined;
     return new Map(keys.map((key) => [nameOf(key), kind === 'read' ? 'shared' : 'exclusive']));
   }
 
-  /** Those in `waiting` came before it. `isEndingFree`: once units have let go whose last step is taken in. */
+  /** Whether the request may go on now; those in `waiting` came before it. `isEndingFree`: ignore locks whose release is under way. */
   private mayPass(one: Waiting<R>, isEndingFree = false): boolean {
     const { request, wanted } = one;
     const { group, kind, session, here } = request;
@@ -244,7 +242,7 @@ export class LockQueue<R> {
     return this.waiting.some(({ request }) => request.kind === 'write' && this.seesAll(request.group));
   }
 
-  /** From a read. */
+  /** Whether a lock blocks this read. */
   private isHidden(group: Group, newestLock: number): boolean {
     const { locks } = this;
     if (locks.isEmpty || passesLocks(group)) return false;
@@ -253,7 +251,7 @@ export class LockQueue<R> {
     return keys.some((key) => locks.isHidden(nameOf(key), keys.length > 1 ? undefined : newestLock));
   }
 
-  /** From a write. One that leans on what it has seen must also see what was done. */
+  /** Whether a lock blocks this write. A write guarded by WATCH waits until the release is applied, since its check must see the unit's changes. */
   private isTaken(group: Group, wanted: Wanted | undefined, isEndingFree = false): boolean {
     const { locks } = this;
     if (locks.isEmpty) return false;
@@ -292,7 +290,7 @@ export class LockQueue<R> {
       ...request,
       done: (outcome) => {
         this.locks.ending.delete(unit);
-        // Locks that have waited for it are refused now.
+        // The release was refused: lock requests that were allowed to wait for it are refused now.
         if (outcome.kind === 'refused') this.passAll();
         request.done(outcome);
       },
@@ -317,7 +315,7 @@ function wantedBy(group: Group): Wanted | undefined {
     : undefined;
 }
 
-/** Locks don't hold up the steps of units, as they do what clients ask; but for a unit's first read of keys that it doesn't lock. */
+/** Locks don't block steps, except `readKeys`, by which a unit reads keys without locking them. */
 function passesLocks(group: Group): boolean {
   return group.kind === 'step' && group.step.kind !== 'readKeys';
 }

@@ -1,8 +1,8 @@
 /**
- * The entries of this leader that were appended and not yet applied, by index, each with what waits for it.
+ * The entries that this leader has appended and not yet applied, each with the requests that wait for it.
  *
- * A list and not a map: entries come and go in the order of the log, and a map that is emptied and filled again for each of them makes
- * a new table each time, among the old objects (lanes.ts).
+ * A list and not a map: entries come and go in log order, and a map that is emptied and refilled for each of them burdens the garbage
+ * collector (lanes.ts).
  */
 export interface Pending {
   readonly index: number;
@@ -20,23 +20,22 @@ export class PendingEntries<Entry extends Pending> implements Iterable<Entry> {
     return this.entries.values();
   }
 
-  /** No other may be there at its index. */
+  /** Adds an entry. No other entry may have its index. */
   put(entry: Entry): void {
     const { entries } = this;
-    // What an earlier term left may stand behind it, until the log says what is there.
+    // Entries left from an earlier term may have higher indexes; they stay until those indexes are appended again or applied.
     let at = entries.length;
     while (at > 0 && entries[at - 1]!.index > entry.index) at--;
     if (at === entries.length) entries.push(entry);
     else entries.splice(at, 0, entry);
   }
 
-  /** The one at `index`. */
   find(index: number): Entry | undefined {
     const { entries } = this;
     return entries[0]?.index === index ? entries[0] : entries.find((entry) => entry.index === index);
   }
 
-  /** Takes out the one at `index`. */
+  /** Removes and returns the entry at `index`. */
   take(index: number): Entry | undefined {
     const { entries } = this;
     if (entries[0]?.index === index) return entries.shift();
@@ -44,7 +43,7 @@ export class PendingEntries<Entry extends Pending> implements Iterable<Entry> {
     return at < 0 ? undefined : entries.splice(at, 1)[0];
   }
 
-  /** Takes out all up to `index`. */
+  /** Removes and returns all entries up to and including `index`. */
   takeUpTo(index: number): Entry[] {
     const { entries } = this;
     let count = 0;

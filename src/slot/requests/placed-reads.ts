@@ -1,11 +1,10 @@
 /**
  * Reads that run at their place in the log: right before a write that the same session sent after them.
  *
- * A client that sends reads and writes mixed on one connection would else wait for a round of the log at each change between them.
- * The place is as good as a read index. The write was proposed after the read had come, in the term in which this leader took
- * both; so when it is applied everything that was answered before the read came stands before it in the log, and no other leader
- * can have answered anything in between. That is so once the write is committed. A leader of an async group applies before that,
- * and asks its lease.
+ * Otherwise a client that pipelines reads and writes would wait for a round of the log at each change between them. The place is as good as
+ * a read index: the write was proposed after the read arrived, in the same term. So every write that was answered before the read arrived
+ * precedes it in the log, and no other leader can have answered anything in between. This holds once the write is committed. The leader of
+ * an async group applies earlier, and therefore checks its lease.
  *
  * Left out: reads that no write follows, and those that would hold up the slot here (lanes.ts).
  */
@@ -20,7 +19,7 @@ export class PlacedReads<R> implements RunHost<R> {
     /** The entry's writes, one for each group of commands. */
     private readonly writes: readonly TakenWrite<R>[],
     private readonly reads: Reads<R>,
-    /** It is known committed. */
+    /** Whether the entry is known to be committed. */
     private readonly isCommitted: boolean,
     private readonly readers: Pick<KeyReaders, 'writer'>,
   ) {}

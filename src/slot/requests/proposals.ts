@@ -1,9 +1,9 @@
 /**
- * What a slot's leader proposes: one entry of all that waits, stamped; or an empty one that only moves slot time, where keys have
- * come of age and no write would tell, or more of them than a write may remove.
+ * Makes the entries that a slot's leader proposes: the waiting writes in one stamped entry, or an empty entry that only advances slot time.
+ * The empty one is needed when keys have expired and no write comes, or more have expired than a write's entry may remove.
  *
  * Invariants: a write is refused, or put back, or stands in exactly one entry; slot time is stamped when the entry is made.
- * Left out: when it may propose (the slot), and what becomes of the entries (requests.ts).
+ * Left out: when the leader may propose (slot.ts), and what becomes of the entries (requests.ts).
  */
 import type { Env } from '../../env.js';
 import type { Raft } from '../../raft/raft.js';
@@ -15,25 +15,25 @@ import type { TakenWrite } from './request.js';
 import type { Requests } from './requests.js';
 
 export interface ProposalBounds {
-  /** What all replicas understand: stamped into each entry. */
+  /** The feature level that all replicas understand; written into each entry. */
   readonly featureLevel: () => number;
   /** An entry takes no further command once it is this large. */
   readonly entryBytesTarget: number;
-  /** A larger one is refused by the core. */
+  /** Raft refuses a larger entry. */
   readonly raft: { readonly proposalBytesMax: number };
 }
 
 /**
- * An entry takes no further command once it has so many arguments. Its commands are answered together when all of it is applied, and
- * that goes by arguments more than by bytes: a tenth of a second on a slow machine.
+ * An entry takes no further command once it has this many arguments. Its commands are answered when all of it is applied, and that time
+ * depends on arguments more than on bytes: a tenth of a second on a slow machine.
  */
 const ENTRY_ARGUMENTS_TARGET = 4096;
 
 export class Proposals<R> {
   private clockWanted = false;
-  /** The newest entry without commands; Infinity: it is still to be made. */
+  /** Index of the newest entry without commands; Infinity: one is wanted and not proposed yet. */
   private sweepIndex = 0;
-  /** The newest entry that this leader knows to be on its way: it moves slot time when it comes. */
+  /** Index of the newest entry that this leader knows to be in its log. Applying it advances slot time. */
   private newestIndex = 0;
 
   constructor(
@@ -52,7 +52,7 @@ export class Proposals<R> {
     this.clockWanted = true;
   }
 
-  /** An entry without commands: it may remove more of what is due. */
+  /** Asks for an entry without commands, which may remove more expired keys than one with commands. */
   wantSweep(): void {
     this.clockWanted = true;
     this.sweepIndex = Number.POSITIVE_INFINITY;
@@ -62,12 +62,12 @@ export class Proposals<R> {
     return appliedIndex >= this.sweepIndex;
   }
 
-  /** Nothing that moves slot time is on its way to a replica that has applied so far. */
+  /** Whether no entry beyond `appliedIndex` is under way that would advance slot time. */
   isIdleAt(appliedIndex: number): boolean {
     return appliedIndex >= this.newestIndex;
   }
 
-  /** What an earlier term of ours proposed beyond `lastIndex` was cut off and will never come. */
+  /** Called on election. Entries that this replica proposed beyond `lastIndex` in an earlier term were cut off, and will never be applied. */
   lead(lastIndex: number): void {
     this.newestIndex = lastIndex;
   }
@@ -77,7 +77,7 @@ export class Proposals<R> {
     this.sweepIndex = 0;
   }
 
-  /** `mayBe`: the leader is ready for entries of its own. */
+  /** `mayBe`: whether the leader may propose yet. */
   proposeAll(mayBe: boolean): void {
     if (!mayBe || (this.sweepIndex === Number.POSITIVE_INFINITY && !this.propose([]))) return;
     while (this.wanted && this.propose(this.takeBatch()));
@@ -90,7 +90,7 @@ export class Proposals<R> {
     return this.requests.takeWaiting(({ group }) => {
       const more = bytesOfGroup(group);
       const isFull = bytes >= entryBytesTarget || argumentCount >= ENTRY_ARGUMENTS_TARGET;
-      // Never past what the core takes: a large command must not have its neighbours refused.
+      // Stay within Raft's limit: a large command must not get the others of its entry refused.
       if (argumentCount > 0 && (isFull || bytes + more > raft.proposalBytesMax)) return false;
       bytes += more;
       argumentCount += Math.max(1, argumentsOf(group));
@@ -98,7 +98,7 @@ export class Proposals<R> {
     });
   }
 
-  /** False when the core refuses: it does not lead, hands over, or its uncommitted log is full. The writes stay in the queue. */
+  /** False when Raft refuses: this replica doesn't lead, is handing over, or its uncommitted log is full. The writes stay in the queue. */
   private propose(taken: readonly TakenWrite<R>[]): boolean {
     const { random } = this.env;
     const timeMs = this.clock.stamp();
@@ -126,7 +126,7 @@ export class Proposals<R> {
     return false;
   }
 
-  /** An entry of the leader's own, with this step and nothing else. False: the core refuses it now. */
+  /** Proposes an entry that holds only this step, for which no request waits. False: Raft refuses it now. */
   proposeOwn(step: Step): boolean {
     const { random } = this.env;
     const data = encodeEntry({
@@ -141,7 +141,7 @@ export class Proposals<R> {
     return result.kind === 'accepted';
   }
 
-  /** Transactions go that lean on something that is dead by now. */
+  /** Refuses the transactions of which a watched key or field has expired by `timeMs`, and returns the other writes. */
   private withoutLate(writes: readonly TakenWrite<R>[], timeMs: number): readonly TakenWrite<R>[] {
     const isLate = ({ request }: TakenWrite<R>): boolean =>
       request.untilStampMs !== undefined && request.untilStampMs <= timeMs;

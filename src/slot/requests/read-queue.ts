@@ -1,7 +1,7 @@
 /**
- * The reads that a slot has taken: which of them ask for a read index, which may run, which wait for their session's writes.
+ * The reads that a slot has taken: those that need a read index, those that may run, and those that wait for their session's writes.
  *
- * A read that is answered elsewhere (at its place in the log, or because its time is over) stays where it stands and is passed over.
+ * A read that is answered elsewhere (at its place in the log, or by a time-out) stays in its list and is skipped.
  */
 import { ChurnMap } from '../../churn-map.js';
 import { openReads } from './lanes.js';
@@ -28,27 +28,27 @@ export class ReadQueue<R> {
     this.asking.push(read);
   }
 
-  /** All that arrived since the last round, to be confirmed by one. */
+  /** Assigns all reads that arrived since the last read-index round to the round `context`. */
   askFor(context: number): void {
     const open = this.asking.filter((read) => !read.settled);
     this.asked.set(context, open);
     this.asking = [];
   }
 
-  /** Those whose index that round has found out, or won't. */
+  /** Removes and returns the unanswered reads of a round that has succeeded or failed. */
   takeAsked(context: number): readonly TakenRead<R>[] {
     const reads = this.asked.get(context) ?? [];
     this.asked.delete(context);
     return reads.filter((read) => !read.settled);
   }
 
-  /** Its index is known. */
+  /** Called when the read's index is known: it becomes ready, or is parked behind its session's earlier writes. */
   mayRun(read: TakenRead<R>): void {
     read.isParked = read.lane.writesSettled < read.afterWrites;
     if (!read.isParked) this.ready.push(read);
   }
 
-  /** A write of the lane is settled: reads that stood behind it may run. */
+  /** Called when a write of the lane is settled: reads that were parked behind it may run. */
   unpark(lane: Lane<R>): void {
     if (lane.readsOut === 0) return;
     for (const read of openReads(lane)) {
@@ -57,7 +57,7 @@ export class ReadQueue<R> {
     }
   }
 
-  /** Takes out what may run on a state applied up to `applied` with this newest stamp. */
+  /** Removes and returns the reads that may run on a state applied up to `applied`, whose newest stamp is `stampMs`. */
   takeRunnable(applied: number, stampMs: number): TakenRead<R>[] {
     const runnable: TakenRead<R>[] = [];
     const later: TakenRead<R>[] = [];
@@ -75,7 +75,7 @@ export class ReadQueue<R> {
     this.ready = [...reads, ...this.ready];
   }
 
-  /** Every read on a list that is not answered. Those that wait for the disk are on none: a load ends by itself. */
+  /** The unanswered reads in these lists. Reads that wait for the disk are in none: their load ends by itself. */
   unanswered(): TakenRead<R>[] {
     const asked = [...this.asked].flatMap(([, reads]) => reads);
     return [...this.asking, ...asked, ...this.ready].filter((read) => !read.settled);

@@ -1,10 +1,10 @@
 /**
- * Runs reads: at once where nothing holds them up, else when their index is known, on a state that has got that far.
+ * Runs reads: at once if nothing holds them up, otherwise when their read index is known and applied.
  *
- * A read sees one time and one state: its time is fixed at its first run, and it runs whole or, after a page fault, again.
- * One that leans on the lease is answered only if the lease still holds after it has run: then nobody else can have written
- * by the time that the state was read, however long the process was stopped before. A long read may outlast the lease: it asks Raft
- * anew, and what it saw is the answer if this member has led all the while.
+ * A read sees one time and one state: its time is fixed at its first run, and after a page fault it runs again from the start. A read that
+ * relies on the lease is answered only if the lease still holds after it has run: then no other leader can have written before the state
+ * was read, however long the process was paused. A read that outlasts the lease asks Raft again, and its result counts if this member has
+ * led all the while.
  */
 import { type Random, seededRandom } from '../../random.js';
 import type { EntryRun } from '../apply/apply.js';
@@ -22,29 +22,29 @@ import type { SlotRequest, TakenRead } from './request.js';
 import type { Requests } from './requests.js';
 
 export interface ReadsHost {
-  /** A read may run now that could not before. */
+  /** Wakes the slot, because a read can go on. */
   wake(): void;
-  /** A read met a key that is dead but not removed. False: only the leader can log a clock entry. */
+  /** Asks for a clock entry: a read met a key that has expired and is not removed yet. False on a follower, which can't log one. */
   wantClock(): boolean;
-  /** It would see what a unit over several slots has locked since it was taken. */
+  /** Whether a unit over several slots has locked keys of the read since it was taken, so that it must not run. */
   isLate(request: SlotRequest<unknown>): boolean;
-  /** For a read's dice. */
+  /** A seed for a read's random numbers. */
   seed(): number;
   /** Whether the lease holds by the clock as it is now. */
   leaseHolds(): boolean;
-  /** Others are to have the event loop: what is left goes on in its next turn, ... */
+  /** Whether this turn of the event loop is used up. */
   isTurnSpent(): boolean;
-  /** ... behind the other slots. */
+  /** Continues in the next turn, after the other slots. */
   wakeLast(): void;
-  /** Reads come that nothing else here hears of: whoever leads must not fall asleep. */
+  /** Keeps the group awake: reads that are answered at once cause no other activity. */
   inUse(): void;
-  /** One that needs more loaded than this is refused. */
+  /** A read that needs more bytes loaded than this is refused. */
   readonly readBytesMax: number;
   readonly figures: Pick<PoolFigures, 'readsRefused' | 'keysFound' | 'keysMissed'>;
 }
 
 const NO_RANGES: RunRanges = new RangeCache();
-/** Between two words that reads are being answered at once. */
+/** Shortest time between two calls of `inUse`. */
 const IN_USE_MS = 100;
 
 export class Reads<R> {
@@ -60,8 +60,8 @@ export class Reads<R> {
   ) {}
 
   /**
-   * The replies to a read of a session that has nothing under way here, at once: by the lease, on a state that holds all that is known
-   * committed. undefined where it must wait for something; then nothing has happened, and it has to be taken.
+   * Answers a read at once, under the lease. The caller has checked that the session has nothing under way here, and that all committed
+   * entries are applied. undefined if the read must wait: then nothing has happened, and the caller has to queue it.
    */
   now(group: Group): readonly R[] | undefined {
     const nowMs = this.clock.latelyMs();
@@ -73,7 +73,7 @@ export class Reads<R> {
     }
   }
 
-  /** As `now`, for a write of one command that may turn out to change nothing; throws NeedsLog where it would. */
+  /** Like `now`, for a write of one command that may turn out to change nothing. Throws NeedsLog if it would change something. */
   tried({ commands, users }: CommandGroup, rules: number): readonly R[] | undefined {
     const nowMs = this.clock.nowMs();
     try {
@@ -87,7 +87,7 @@ export class Reads<R> {
     }
   }
 
-  /** Asked when a read has run and not before: the process may have been stopped meanwhile. */
+  /** Checks the lease after a read has run, not before: the process may have been paused in between. */
   private stillLeads(nowMs: number): boolean {
     if (!this.host.leaseHolds()) return false;
     this.sayInUse(nowMs);
@@ -100,7 +100,7 @@ export class Reads<R> {
     this.host.inUse();
   }
 
-  /** Every read that may run on a state applied up to `appliedIndex`, as far as the turn of the event loop goes. */
+  /** Runs the reads that may run on a state applied up to `appliedIndex`, until the turn of the event loop is used up. */
   serve(appliedIndex: number): void {
     if (!this.requests.hasReadyReads) return;
     const runnable = this.requests.takeRunnable(appliedIndex, this.clock.lastStampMs);
@@ -115,8 +115,8 @@ export class Reads<R> {
   }
 
   /**
-   * Between two commands of an entry (placed-reads.ts). Throws PageFault where memory lacks something: the entry waits for it, and this
-   * is called again.
+   * Runs a read between two commands of an entry (placed-reads.ts). Throws PageFault if memory lacks something: the entry then waits for
+   * the load, and this is called again.
    */
   runAtItsPlace(read: TakenRead<R>, run: EntryRun<R>, isCommitted: boolean): void {
     const { timeMs } = run.entry;
@@ -144,7 +144,7 @@ export class Reads<R> {
     }
   }
 
-  /** Throws PageFault where memory lacks something. `seeded`: keeps the seed of the dice through further runs. */
+  /** Throws PageFault if memory lacks something. `seeded` keeps the random seed for further runs. */
   private repliesTo(
     group: Group,
     nowMs: number,
@@ -167,7 +167,7 @@ export class Reads<R> {
     return replies;
   }
 
-  /** From the beginning of its road. */
+  /** Refuses the read with `notLeader`, so that it is routed again from the start. */
   private askAnew(read: TakenRead<R>): void {
     this.requests.settleRead(read, { kind: 'refused', why: 'notLeader' });
   }
@@ -191,9 +191,9 @@ export class Reads<R> {
     read.release = () => this.loader.ended(read);
     read.ranges ??= new RangeCache();
     void this.loader.loadInTurn(needs, read.ranges, read).then(() => {
-      // Its time was over while it waited for its turn: nobody else lets go of what it has got by now.
+      // The read was answered while it waited for the load, so only this call can release what was loaded for it.
       if (read.settled) return this.loader.ended(read);
-      // Something was done for those who wait in line, though nobody has an answer yet.
+      // A finished load is progress: it postpones time-outs, though no request is answered yet.
       this.requests.moved();
       if (this.loader.bytesFor(read) > this.host.readBytesMax) this.refuse(read);
       else this.requests.again(read);
@@ -201,14 +201,14 @@ export class Reads<R> {
     });
   }
 
-  /** Its reply would be too large to be sent, and holding all of it is no small thing. */
+  /** Refuses a read whose reply would be too large to send, and costly to hold in memory. */
   private refuse(read: TakenRead<R>): void {
     this.host.figures.readsRefused++;
     this.requests.settleRead(read, { kind: 'refused', why: 'replyTooLarge' });
   }
 }
 
-/** Memory lacks something for a read that was to be answered at once. */
+/** Swallows the page fault of a read that was tried at once, and rethrows anything else. */
 function lacking(thrown: unknown): undefined {
   if (!(thrown instanceof PageFault) || thrown instanceof NeedsLog) throw thrown;
 }

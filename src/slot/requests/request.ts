@@ -1,6 +1,4 @@
-/**
- * A client's request as a slot takes it, what becomes of it, and what the slot notes beside it until it is answered.
- */
+/** A client's request as a slot takes it, its outcome, and what the slot records about it until it is answered. */
 import type { LogPlace } from '../apply/applier.js';
 import type { Group } from '../model/group.js';
 import type { Interval } from '../model/position.js';
@@ -8,7 +6,7 @@ import type { RangeCache } from '../state/ranges.js';
 import type { Pending } from './pending.js';
 
 export type Outcome<R> =
-  /** `at`: of a write, where it stands in the log. */
+  /** `at`: for a write, its place in the log. */
   | { readonly kind: 'done'; readonly replies: readonly R[]; readonly at?: LogPlace }
   /** Definite: nothing happened, and nothing will. */
   | { readonly kind: 'refused'; readonly why: RefusalReason }
@@ -23,32 +21,32 @@ export type RefusalReason =
   | 'timeout'
   | 'replyTooLarge'
   | 'touched'
-  /** The keys are another slot's by now. */
+  /** The keys belong to another slot by now. */
   | 'moved';
 
-/** Hears how far a write has come. */
+/** Callbacks that report a traced write's progress. */
 export interface Followed {
   logged(): void;
   applying(): void;
 }
 
-/** `G`: what is asked; a node's router also carries what no slot runs. */
+/** `G`: the type of the payload; a node's router also carries requests that no slot runs. */
 export interface SlotRequest<R, G = Group> {
-  /** The client connection that it came from; names one session anywhere in the cluster. */
+  /** The client connection that sent the request; unique in the cluster. */
   readonly session: string;
-  /** The node of a client that keeps copies of what it reads: it hears when one is old (state/readers.ts). */
+  /** The node of a client that caches what it reads; that node is notified when the keys change (state/readers.ts). */
   readonly reader?: number | undefined;
   readonly kind: 'read' | 'write';
-  /** A read that this replica may serve as a follower. */
+  /** Whether this replica may serve the read as a follower. */
   readonly here: boolean;
   readonly group: G;
-  /** For a table that has been split: the keys that the slot has by the sender's topology. A command that names no key is for all of them. */
+  /** For a table that has been split: the slot's interval in the sender's topology. A command that names no key is meant for all of it. */
   readonly meant?: Interval | undefined;
-  /** What it leans on dies at this slot time: an entry stamped so late must not have it. */
+  /** The slot time at which a watched key or field expires: the write is refused if its entry is stamped at or after it. */
   readonly untilStampMs?: number;
   /** Monotonic; after it the outcome is `unknown`, or `refused` if nothing was appended. */
   readonly deadlineMs: number;
-  /** For a command whose client waits if there is nothing for it: the part of its call (blocked/clients.ts). */
+  /** Set for a blocking command: the number of this part of the client's call (blocked/clients.ts). */
   readonly waits?: number | undefined;
   /** The node that sent it here; undefined: this one. */
   readonly from?: number | undefined;
@@ -60,7 +58,7 @@ export interface SlotRequest<R, G = Group> {
 export interface TakenWrite<R> {
   readonly request: SlotRequest<R>;
   readonly lane: Lane<R>;
-  /** Which of its lane's writes it is, from 1 on. */
+  /** Its number among the writes of its lane, from 1 on. */
   readonly ordinal: number;
   answered: boolean;
 }
@@ -68,29 +66,29 @@ export interface TakenWrite<R> {
 export interface TakenRead<R> {
   readonly request: SlotRequest<R>;
   readonly lane: Lane<R>;
-  /** The session's writes that come before it. */
+  /** How many of the lane's writes come before this read. */
   readonly afterWrites: number;
-  /** Answered. It may still stand on a list, where it is passed over. */
+  /** True once it is answered. It may still be in a list, where it is skipped. */
   settled: boolean;
   /** The session's later writes wait for it. */
   isBarrier: boolean;
-  /** It may run but for the writes before it. */
+  /** True while it waits only for its session's earlier writes. */
   isParked: boolean;
-  /** Known once Raft answered. */
+  /** Its read index, known once Raft has answered. */
   index: number;
-  /** The read goes by the leader's lease, which must still hold when it has run. */
+  /** The read relies on the leader's lease, which must still hold when it has run. */
   leased: boolean;
-  /** It has run, and the lease was over by then: what it saw counts once this leader is known to have led until later. */
+  /** The replies of a run that outlasted the lease. They are sent once Raft confirms that this replica still leads. */
   seen?: readonly R[];
   /** Fixed at the first run, so that reruns see the same time. */
   nowMs: number | undefined;
-  /** Called when it is answered: lets go of what was kept in memory for its next run. */
+  /** Called when the read is answered: releases what was kept in memory for its next run. */
   release: (() => void) | undefined;
-  /** It met a key that is dead at this time: runs again once an entry stamped so late is applied. */
+  /** The read met a key that has expired by this slot time: it runs again once an entry with at least this stamp is applied. */
   untilStampMs: number;
-  /** What was loaded for it; from the first fault on. */
+  /** What was loaded for the read; set at its first page fault. */
   ranges: RangeCache | undefined;
-  /** Thrown when a run first wants dice: later runs must pick alike, or they would lack something else each time. */
+  /** Drawn when a run first needs random numbers. Later runs must pick the same elements, or each would fault on other pages. */
   seed: number | undefined;
 }
 
@@ -100,35 +98,35 @@ export interface PendingEntry<R> extends Pending {
   readonly writes: readonly TakenWrite<R>[];
 }
 
-/** What one session has at one slot (lanes.ts). */
+/** The state of one session's requests at one slot (lanes.ts). */
 export interface Lane<R> {
   readsOut: number;
   /** Reads under way that a write must wait for. */
   barriers: number;
   writesTaken: number;
   writesSettled: number;
-  /** In the order taken; one that is answered leaves when it has come to the front. Most lanes never have any. */
+  /** The reads in the order taken; an answered one is removed when it reaches the front. Most lanes never have any. */
   reads: TakenRead<R>[] | undefined;
-  /** What waits behind a barrier, and all that came after it. */
+  /** A write that waits behind a barrier, and all requests that came after it. */
   held: SlotRequest<R>[] | undefined;
 }
 
-/** What the requests of a slot (requests.ts) ask of it. */
+/** What Requests (requests.ts) needs from its slot. */
 export interface RequestsHost<R> {
   /** Monotonic. */
   readonly nowMs: () => number;
   /** How long the queue may stand still before requests past their deadline time out. */
   readonly timeoutMs: number;
-  /** Whether such a read looks at more than the keys that it names. */
+  /** Whether the read may access the whole slot, and not only keys that it names. */
   seesSlot(group: Group): boolean;
-  /** A write that was held back may be proposed now, though nobody has just asked for it. */
+  /** Wakes the slot to propose writes that their lane had held back. */
   letIn(): void;
-  /** The write without the keys that its client watched; undefined: they were touched. `pending`: writes that are taken and not applied. */
+  /** Checks WATCH: returns the write without its watched keys, or undefined if they were touched. `pending`: earlier writes not yet applied. */
   unguarded(request: SlotRequest<R>, pending: () => Iterable<Group>): SlotRequest<R> | undefined;
-  /** They are in an entry of the log, which nothing that is taken from now on comes before. */
+  /** Called when the writes are appended to the log. Every request taken from now on follows them. */
   logged(writes: readonly TakenWrite<R>[]): void;
-  /** A unit over several slots has locked a key of it since it was taken. */
+  /** Whether a unit over several slots has locked one of the request's keys since it was taken. */
   isLocked(request: SlotRequest<R>): boolean;
-  /** It was taken, and is to be taken once more, as if it had just come. */
+  /** Sends a request that was already taken through the lock queue again, as if it had just arrived. */
   comeAgain(request: SlotRequest<R>): void;
 }

@@ -1,13 +1,13 @@
 /**
  * The requests that a slot's leader has taken and not yet answered, and the order among them.
  *
- * One session's (one client connection's) commands run in the order sent (lanes.ts). Different sessions wait for nobody.
+ * One session's (one client connection's) commands run in the order sent (lanes.ts). Different sessions don't wait for each other.
  *
  * A write is `waiting` (in no entry yet: may still be refused) or `pending` (in an entry that was appended: from then on its
  * outcome is what the log says at that index, or unknown). A read is `asking` until a read index is known, then `ready`, or parked on
  * its lane until the writes before it are settled.
  *
- * A time-out counts while nothing moves (stall-timeout.ts).
+ * A time-out counts only while the queue makes no progress (stall-timeout.ts).
  */
 import type { LogPlace } from '../apply/applier.js';
 import type { Group } from '../model/group.js';
@@ -33,7 +33,7 @@ export class Requests<R> {
   private readonly reads = new ReadQueue<R>();
   private count = 0;
   private closed = false;
-  /** `expire` has nothing to do before that. */
+  /** `expire` has nothing to do before this time. */
   nextDeadlineMs = Number.POSITIVE_INFINITY;
   private readonly timeout: StallTimeout;
 
@@ -77,7 +77,7 @@ export class Requests<R> {
     }
   }
 
-  /** Whether something of this session is taken and not answered. */
+  /** Whether the session has requests under way here. */
   readonly hasOf = (session: string): boolean => this.lanes.hasOf(session);
 
   /** Takes writes off the head of the queue, for one entry; `fits` says when it is full. */
@@ -87,7 +87,7 @@ export class Requests<R> {
     return this.waiting.splice(0, count);
   }
 
-  /** What takeWaiting took could not be appended now. */
+  /** Puts back writes from `takeWaiting` that could not be appended now. */
   putBack(writes: readonly TakenWrite<R>[]): void {
     this.waiting.unshift(...writes);
   }
@@ -98,18 +98,18 @@ export class Requests<R> {
     this.host.logged(writes);
   }
 
-  /** The slot's queue moves: time-outs wait. Nobody waits at a follower. */
+  /** Records progress, which postpones time-outs. Skipped while no request waits, as is usual on a follower. */
   moved(): void {
     if (this.count > 0) this.timeout.moved();
   }
 
-  /** The writes of an entry of ours, in their order, each as the group at its position; undefined of another leader's. */
+  /** The writes of an entry that this replica proposed, one for each of its groups; undefined for another leader's entry. */
   writesOf({ index, term }: LogPlace): readonly TakenWrite<R>[] | undefined {
     const entry = this.pending.find(index);
     return entry?.term === term ? entry.writes : undefined;
   }
 
-  /** The entry that was applied at `index`: its own requests get the replies, another term's learn that they lost. */
+  /** Called when an entry is applied. Writes pending at its index get the replies, or `unknown` if they were appended in another term. */
   applied(index: number, term: number, replies: readonly (readonly R[])[]): void {
     this.moved();
     const entry = this.pending.take(index);
@@ -122,7 +122,7 @@ export class Requests<R> {
     });
   }
 
-  /** A snapshot took the place of the entries up to `index`: what became of ours among them is not known here. */
+  /** Called when a snapshot has replaced the entries up to `index`: the outcome of writes pending there is unknown. */
   passed(index: number): void {
     for (const entry of this.pending.takeUpTo(index)) this.unknown(entry);
   }
@@ -131,7 +131,7 @@ export class Requests<R> {
     for (const write of writes) this.settleWrite(write, { kind: 'refused', why });
   }
 
-  /** What is in no entry is refused, as where leadership is gone; pending entries stay until the log or the deadline decides. */
+  /** Refuses all requests that are in no entry, as when leadership is lost. Pending writes stay until the log or their deadline decides. */
   refuseOpen(why: RefusalReason = 'notLeader'): void {
     const { waiting } = this;
     const reads = new Set([...this.unanswered(), ...this.lanes.loading()]);
@@ -155,7 +155,7 @@ export class Requests<R> {
     this.passed(Number.POSITIVE_INFINITY);
   }
 
-  /** All reads that arrived since the last round, to be confirmed by one. */
+  /** Assigns all reads that arrived since the last read-index round to the round `context`. */
   askFor(context: number): void {
     this.reads.askFor(context);
   }
@@ -174,7 +174,7 @@ export class Requests<R> {
     }
   }
 
-  /** Takes out the reads that may run on a state applied up to `applied` with this newest stamp. */
+  /** Removes and returns the reads that may run on a state applied up to `applied`, whose newest stamp is `stampMs`. */
   takeRunnable(applied: number, stampMs: number): TakenRead<R>[] {
     return this.reads.takeRunnable(applied, stampMs);
   }
@@ -184,14 +184,14 @@ export class Requests<R> {
     this.reads.putBack(reads);
   }
 
-  /** It waits for the disk: a write behind it would have to wait for the same, and all others with it. */
+  /** Makes a read that waits for the disk a barrier: otherwise the entry of the session's next write would wait for it, and the whole slot, too. */
   loading(read: TakenRead<R>): void {
     if (read.isBarrier) return;
     read.isBarrier = true;
     read.lane.barriers++;
   }
 
-  /** A read that could not finish: it runs again when it may. */
+  /** Queues a read that could not finish for another run. */
   again(read: TakenRead<R>): void {
     if (read.settled) return;
     this.watch(read.request);
@@ -199,7 +199,7 @@ export class Requests<R> {
     else this.reads.mayRun(read);
   }
 
-  /** The lease by which it got its index is over: it must ask again, like one that has just come. */
+  /** Queues a read for a new read index, because the lease under which it got the first has ended. */
   askAgain(read: TakenRead<R>): void {
     if (read.settled) return;
     this.watch(read.request);
@@ -241,7 +241,7 @@ export class Requests<R> {
     return [...this.reads.unanswered(), ...this.lanes.parked()];
   }
 
-  /** It is on a list from here on, where `expire` finds it. */
+  /** Makes `expire` run by the deadline of a request that is being queued. */
   private watch({ deadlineMs }: SlotRequest<R>): void {
     this.nextDeadlineMs = Math.min(this.nextDeadlineMs, deadlineMs);
   }
@@ -283,7 +283,7 @@ export class Requests<R> {
     return [...pending, ...this.waiting].map(({ request }) => request.group);
   };
 
-  /** What an earlier term left pending at `index` was cut off this log; whether it lives on elsewhere is not known here. */
+  /** Gives up writes that an earlier term left pending at `index`: their entry was cut off this log, but may survive on other members. */
   private giveUp(index: number): void {
     const entry = this.pending.take(index);
     if (entry !== undefined) this.unknown(entry);
@@ -311,13 +311,13 @@ export class Requests<R> {
     request.done(outcome);
   }
 
-  /** A unit over several slots has locked what the first of them names: they wait for it, in their order. */
+  /** Returns held requests to the lock queue, in order, because a unit over several slots has locked a key of the first. */
   private handBack(held: readonly SlotRequest<R>[]): void {
     this.count -= held.length;
     for (const request of held) this.host.comeAgain(request);
   }
 
-  /** Lets in what the session's lane held back. */
+  /** Admits the requests that the lane held back, as far as they may go on now. */
   private release(lane: Lane<R>): void {
     if (!holds(lane)) return;
     const before = this.waiting.length;

@@ -1,11 +1,11 @@
 /**
  * The time-out of requests in a queue: it counts while the queue stands still.
  *
- * A time-out says that no answer can be expected any more. A client that has sent ten thousand commands at once can expect all answers, so the time
- * begins anew whenever something is done in the queue.
+ * A time-out means that no answer can be expected any more. A client that has sent ten thousand commands at once can expect all answers, so the time
+ * begins anew whenever the queue makes progress.
  */
 
-/** A request's answer may be lost while others come: so much longer than its time-out it waits at most, whatever moves. */
+/** Progress postpones a request's deadline by this much at most: its own answer may be lost while others arrive. */
 const EXTRA_MS_MAX = 60_000;
 
 export class StallTimeout {
@@ -21,7 +21,7 @@ export class StallTimeout {
     this.movedAtMs = this.nowMs();
   }
 
-  /** When a request times out that would do so at `deadlineMs` in a queue that stands still, as far as is known by now. */
+  /** The time at which a request with this deadline times out, unless the queue makes further progress. */
   limitMs(deadlineMs: number): number {
     return Math.min(Math.max(deadlineMs, this.movedAtMs + this.timeoutMs), deadlineMs + EXTRA_MS_MAX);
   }
