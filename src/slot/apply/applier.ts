@@ -27,7 +27,7 @@ export interface ApplierHost<R> {
   aheadIsFull(): boolean;
   /** Called before it works on an entry. False: not in this turn of the event loop; a later turn is arranged. */
   mayApply(): boolean;
-  /** Says when to stop for other work of the event loop. The rest then goes on in the next turn. */
+  /** Decides when to yield the event loop. The rest then goes on in the next turn. */
   readonly pace: Pace;
   /** Continues in the next turn, behind the other slots. */
   wakeLast(): void;
@@ -86,7 +86,7 @@ export class Applier<R> {
     this.settledTerm = at.term;
   }
 
-  /** A part of an entry is applied. */
+  /** True while an entry is partly applied. */
   get isMidEntry(): boolean {
     return this.current !== undefined;
   }
@@ -120,7 +120,7 @@ export class Applier<R> {
     const isLate = (this.written.last?.index ?? 0) > entries[0]!.index;
     // A committed entry may have been applied before this call.
     for (const entry of entries) if (entry.index > this.index) this.written.push(entry);
-    // A batch may be reported after the next one. Nothing behind it would be applied until all is committed.
+    // A batch may be reported after the next one. Unsorted, the entries behind it would wait until they are committed.
     if (isLate) this.written = new Queue([...this.written].sort((a, b) => a.index - b.index));
   }
 
@@ -212,7 +212,7 @@ export class Applier<R> {
     this.host.wake();
   }
 
-  /** False when it must wait for a load. */
+  /** Runs the entry's commands. False when they must wait for a load or for the next turn. */
   private runCommands(entry: BinlogEntry): boolean {
     this.current ??= { entry, run: this.begin(entry) };
     const { run } = this.current;

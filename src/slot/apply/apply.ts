@@ -1,7 +1,7 @@
 /**
  * Applies one entry to a slot's state: a resumable run, because any access may be a page fault.
  *
- * `go` works as far as memory allows and answers what it lacks; after the load it is called again and goes on at the same
+ * `go` works as far as memory allows and returns what it lacks; after the load it is called again and goes on at the same
  * command, whose effects begin anew. Commands already published stay published: they are done. Everything here depends
  * on the entry and the state alone, so that every replica ends up the same.
  */
@@ -30,7 +30,7 @@ import { type Lives, WriteTxn } from '../state/write-txn.js';
 /** Expired keys that one entry removes. Results depend on it, so it is a part of the rules, as is `dueMost`. */
 const DUE_REMOVED_MAX = 1000;
 
-/** What the replica that proposed an entry does around its commands; other replicas do nothing. */
+/** A hook that the replica which proposed an entry runs before each of its groups; other replicas have none. */
 export interface RunHost<R> {
   /** Runs right before the group's first command. May throw PageFault: then it is asked again. */
   before(run: EntryRun<R>, group: number): void;
@@ -57,7 +57,7 @@ export class EntryRun<R> {
   private group = 0;
   /** Commands of the current lone group that are done. */
   private command = 0;
-  /** Commands of the entry before the current group: the command's position seeds its dice. */
+  /** Number of the entry's commands before the current group: a command's position seeds its random numbers. */
   private before = 0;
   private readonly lives: Lives;
   /** Replies of the current lone group so far. */
@@ -85,8 +85,8 @@ export class EntryRun<R> {
   }
 
   /**
-   * Undefined when the whole entry is applied, else what must be loaded before the next call: nothing when only the turn of the event
-   * loop is used up, or peers must first know that this node will be busy. Every second turn finishes at least one command.
+   * Returns undefined when the whole entry is applied, else what must be loaded before the next call. The list is empty when only the turn
+   * of the event loop is used up, or an announcement to peers must be sent first.
    */
   go(): readonly PageNeed[] | undefined {
     try {
@@ -133,8 +133,8 @@ export class EntryRun<R> {
   }
 
   /**
-   * Removes the key or, when only fields of it have expired, as many of them as this entry may still remove: the others stay due. Clients that watch the
-   * key got this time in advance (watches.ts).
+   * Removes an expired key or, if only fields of it have expired, as many of them as this entry may still remove; the others stay due. This
+   * doesn't count as a touch for WATCH, whose token already has the time of expiry (state/watches.ts).
    */
   private removeOne(due: Due): void {
     const { name } = due;

@@ -1,10 +1,9 @@
 /**
- * What a replica of an async group does more than one of a quorum group. As a leader it answers before the majority has an entry. When entries are lost
- * with a change of leader, it undoes and counts them.
+ * What a replica does only in an async group. As a leader it answers before the majority has an entry. When entries are lost in a change of
+ * leader, it undoes and counts them.
  *
- * Invariants: only what this replica appended as the leader of the current term is applied ahead of the commit, and only once it is in
- * the file; the log that Raft has is the truth: as soon as it lacks an applied entry, the state is not used until it has
- * gone back.
+ * Invariants: an entry is applied ahead of its commit only if this replica appended it as the leader of the current term, and only once it
+ * is in the file. Raft's log is authoritative: as soon as it lacks an applied entry, the state is not used until it has been rolled back.
  */
 import { invariant } from '../../assert.js';
 import type { Raft } from '../../raft/raft.js';
@@ -73,8 +72,8 @@ export class EarlyApply {
   }
 
   /**
-   * A leader's own entries need no sync at once; except those with which it begins to lead, as its vote may be beside them.
-   * Entries of other leaders are acknowledged, and so are synced at once.
+   * Adds a Ready's records to the batch. A leader's own entries may be synced later, except its first ones, which may be saved together
+   * with its vote. Entries of other leaders are acknowledged, and so are synced at once.
    */
   handle(ready: Ready, records: BinlogRecord[], batch: SaveBatch): void {
     const { entries, status, messagesAfterSave, cut } = ready;
@@ -85,7 +84,7 @@ export class EarlyApply {
       records.push({ kind: 'led', replicaId, terms });
     }
     const isPlain = status === undefined && messagesAfterSave.length === 0 && entries.length > 0;
-    // More than one client may wait for a change of members.
+    // A change of members is synced at once: more depends on it than one client's reply.
     const mayWait = isPlain && !entries.some(({ kind }) => kind === 'configuration');
     if (!mayWait || raft.status.role !== 'leader') {
       batch.records.push(...records);
@@ -95,7 +94,7 @@ export class EarlyApply {
     batch.afterWrite.push(() => this.written(entries));
   }
 
-  /** Called after a message of a newer term's leader: the log may lack what was applied early. */
+  /** Begins a rollback if the log no longer has an entry that was applied early, as after a message from a newer leader. */
   look(): void {
     const { raft, applier } = this.host;
     const { index, term } = applier.reached;

@@ -1,13 +1,13 @@
 /**
- * Counts what an async group has lost with a leader that this replica was: entries of its own terms that were replaced by another leader's.
+ * Counts the writes that an async group has lost while this replica led it: entries of its own terms that another leader's replaced.
  *
- * An entry that is cut may come back, with a leader that has it. Its fate is known when something is committed at its index, or
- * something of a later term before it, for terms only grow along a log. So it is counted then, and counted once. After a snapshot
- * it stays unknown: what the mark stands for cannot be looked at.
+ * An entry that is cut may come back, with a leader that has it. Its fate is known once an entry is committed at its index, or one of a
+ * later term before it, since terms only grow along a log. It is counted then, and only once. After a snapshot its fate may stay unknown,
+ * because the entries that the snapshot replaces can't be inspected.
  *
- * An entry's term tells which leader wrote it: a term has one leader. The terms that matter are in the binlog (`led`), so that a restarted
- * leader counts too, as far as its disk kept the entries. What vanished with page cache or disk is not counted, nor what was cut
- * and not yet decided when the process ended.
+ * An entry's term shows which leader wrote it. This replica's terms are in the binlog (`led`), so that it also counts after a restart, as
+ * far as its disk kept the entries. Not counted: entries lost with the page cache or the disk, and those that were cut and still undecided
+ * when the process ended.
  */
 import type { BinlogEntry } from '../../storage/binlog/binlog.js';
 import type { LogPlace } from '../apply/applier.js';
@@ -75,7 +75,7 @@ export class LostWrites {
       else if (entry.term !== place.term) lost.push(entry);
     }
     for (const entry of continues ? [] : this.own(log.uncommitted())) {
-      // The mark is another entry's, and so is everything behind it.
+      // The snapshot ends with another leader's entry, so own entries from that index on are lost.
       if (entry.index >= place.index) lost.push(entry);
       else doubtful.push(entry);
     }

@@ -1,17 +1,17 @@
 /**
- * Clients that wait for something to come to their keys (BLPOP and its kin), at the slot's leader.
+ * Clients of blocking commands (BLPOP and the like), waiting at the slot's leader for elements to arrive at their keys.
  *
- * A command that may wait comes here before it is logged. The leader first runs a read: the command goes on into the log if
- * there is something for it that is promised to no other client. If not, it is answered "nothing", and its client stands in line until an
- * applied entry brings something. Then the first in line is woken, and its node sends the command again: so nothing is taken for a client
- * that is gone, and the log holds no pops that found nothing, but for a rare one that another command overtook.
+ * Such a command comes here before it is logged. The leader first runs it as a read, and logs it only if there is an element for it that is
+ * not promised to another client. Otherwise the reply is "nothing", and the client waits in a line until an applied entry brings an
+ * element. Then the first client in the line is woken, and its node sends the command again. So no element is taken for a client that is
+ * gone, and the log holds no pops that found nothing, except a rare one that another command overtook.
  *
  * Invariants:
- * - A client enters its lines before the look: what comes meanwhile is seen by the look, or wakes it.
- * - As many clients are woken as there are elements. What is promised to a woken client is offered to the next if it doesn't come
- *   for it within `WOKEN_MS`.
- * - A client that is forgotten is reported to its node, which asks again, here or at the next leader. Only a node whose connection broke can't be
- *   informed, and knows it by that.
+ * - A client enters its lines before the read: an element that arrives meanwhile is seen by the read, or wakes the client.
+ * - As many clients are woken as there are elements. An element promised to a woken client goes to the next one if the command doesn't
+ *   come again within `WOKEN_MS`.
+ * - A client that is dropped is reported to its node, which asks again, here or at the next leader. A node whose connection broke can't
+ *   be notified, and learns it from the break.
  */
 import { invariant } from '../../assert.js';
 import type { Env, Timer } from '../../env.js';
@@ -20,10 +20,10 @@ import { PageFault, type View } from '../model/txn.js';
 import type { Outcome, SlotRequest } from '../requests/request.js';
 import { type Line, Lines } from './line.js';
 
-/** Further clients are refused. */
+/** Most waiting clients; further ones are refused. */
 const CLIENTS_MAX = 100_000;
 const WOKEN_MS = 1000;
-/** At least this many are woken, even if others have used up the turn of the event loop: on a busy node they always have. */
+/** At least this many clients are woken in a turn of the event loop, even if it is used up: on a busy node it always is. */
 const WOKEN_PER_TURN_MIN = 32;
 
 /** A client that is to be woken. */
@@ -31,7 +31,7 @@ export interface Waiter {
   /** The node that it is connected to; undefined: this one. */
   readonly from: number | undefined;
   readonly session: string;
-  /** Number of the part of its call: a call may wait in several slots, and for keys that are not neighbours in its arguments. */
+  /** Which part of the client's call this is: a call may wait in several slots, and for keys that are not neighbours in its arguments. */
   readonly part: number;
 }
 
@@ -49,7 +49,7 @@ export interface BlockedHost<R> {
   tellAll(from: number | undefined): void;
   /** Asks for a call of `serve` soon. */
   wake(): void;
-  /** The same after the other slots: this one has had its share of the event loop's turn. */
+  /** Like `wake`, but after the other slots: this one has had its share of the event loop's turn. */
   wakeLast(): void;
   isTurnSpent(): boolean;
 }
@@ -61,10 +61,13 @@ export interface Client<R> extends Waiter {
   readonly wanted: Wanted;
   /** One line for each key. */
   lines: readonly Line<Client<R>>[];
-  /** `looking`, `waiting`: it stands in its lines. `woken`: its node was informed. `taking`: its command is on its way through the log. */
+  /**
+   * `looking`: its read is under way. `waiting`: the read found nothing for it. In both it is in its lines. `woken`: its node is being
+   * notified. `taking`: its command is on its way through the log.
+   */
   state: 'looking' | 'waiting' | 'woken' | 'taking';
   promisedBy: Line<Client<R>> | undefined;
-  /** Something arrived while it was looking. */
+  /** An element arrived while the client's read was under way, so its lines must be checked again. */
   isMissing: boolean;
   wokenAtMs: number;
   isTold: boolean;
@@ -72,7 +75,7 @@ export interface Client<R> extends Waiter {
 
 export class BlockedClients<R> {
   private readonly clients = new Map<string, Client<R>>();
-  /** The lines; they get every change of a key. */
+  /** The lines of waiting clients; every change of a key is reported to them. */
   readonly lines = new Lines<Client<R>>();
   private readonly woken = new Set<Client<R>>();
   private timer: Timer | undefined;
@@ -83,7 +86,7 @@ export class BlockedClients<R> {
     private readonly host: BlockedHost<R>,
   ) {}
 
-  /** Takes a request that may wait, instead of answering "nothing" for good. */
+  /** Takes a request whose client blocks if there is no element for it. */
   take(request: SlotRequest<R>): void {
     const id = idOf(request.session, request.waits!);
     const known = this.clients.get(id);
@@ -169,7 +172,7 @@ export class BlockedClients<R> {
     if (request.kind === 'write' && (isFree || isDue)) return this.run(client, request, line);
     if (isFree) this.wakeUp(client, line!);
     else this.stay(client);
-    // A client that only looked gets this by its answer.
+    // A client that sent only a read learns from the reply that it is woken.
     client.isTold = isFree;
     request.done(isFree ? outcome : { kind: 'done', replies: [this.rules.nothing] });
   }
@@ -196,7 +199,7 @@ export class BlockedClients<R> {
     try {
       return this.rules.stock(view, argv, key);
     } catch (thrown) {
-      // Only the disk knows, so the command has to look.
+      // The key is not in memory: assume an element, and let the command find out.
       if (thrown instanceof PageFault) return 1;
       throw thrown;
     }
@@ -218,7 +221,7 @@ export class BlockedClients<R> {
     this.host.write({ session, reader, kind: 'write', here: false, group, deadlineMs, done });
   }
 
-  /** Puts the client back into its lines, as a command of another client was faster. More of the same entry may still be for this one. */
+  /** Puts the client back into its lines, because another command took the element first. The same entry may have brought more elements. */
   private stayAfterAll(client: Client<R>): void {
     this.stepIn(client);
     client.isMissing = true;
@@ -240,7 +243,7 @@ export class BlockedClients<R> {
 
   /** Wakes clients of a line. False when the turn of the event loop ended before all were woken that could be. */
   private serveLine(line: Line<Client<R>>, view: View, woken: Client<R>[]): boolean {
-    // Elements for clients that are looking at this moment.
+    // Elements set aside for clients whose read is under way.
     let claimed = 0;
     for (let at = 0; at < line.length; ) {
       const client = line.at(at);
@@ -253,7 +256,7 @@ export class BlockedClients<R> {
         claimed += takes;
         at++;
       } else {
-        // The next client then has its place.
+        // Waking removes the client from the line, so `at` then points to the next one.
         this.wakeUp(client, line);
         woken.push(client);
         if (!this.mayWake(woken)) return false;
@@ -275,7 +278,7 @@ export class BlockedClients<R> {
     this.timer ??= this.host.env.after(WOKEN_MS, () => this.expire());
   }
 
-  /** Gives up woken clients that didn't come: they are gone, or ask anew. One that couldn't be reached is the first in line again. */
+  /** Drops woken clients whose command didn't come in time. A client whose node couldn't be notified gets its former place in line back. */
   private expire(): void {
     this.timer = undefined;
     const nowMs = this.host.env.monotonicMs();

@@ -1,6 +1,4 @@
-/**
- * Lines of waiting clients: one for each key, and for each kind of thing that its clients wait for.
- */
+/** Lines of blocked clients: one for each key and queue (`Wanted.queue` in model/machine.ts). */
 import { nameOf } from '../model/keys.js';
 
 export interface InLine {
@@ -37,7 +35,7 @@ export class Line<Client extends InLine> {
     if (this.clients[place] === client) this.clients.splice(place, 1);
   }
 
-  /** How many came earlier. */
+  /** The number of clients in the line that came before this one. */
   placeOf({ order }: Client): number {
     let from = 0;
     let to = this.clients.length;
@@ -52,7 +50,7 @@ export class Line<Client extends InLine> {
   }
 }
 
-/** All lines of a slot, and which of them have to be looked at. */
+/** All lines of a slot, and the keys whose lines must be checked after a change. */
 export class Lines<Client extends InLine> {
   /** Lines by the key's name. */
   private readonly byKey = new Map<string, readonly Line<Client>[]>();
@@ -74,7 +72,7 @@ export class Lines<Client extends InLine> {
     else this.byKey.delete(keyName);
   }
 
-  /** The key has another value, or none. Called for each change, so it must do next to nothing. */
+  /** Notes that the key has changed. Called for every change, so it must be cheap. */
   touch(keyName: string): void {
     if (this.byKey.size > 0 && this.byKey.has(keyName)) this.changed.add(keyName);
   }

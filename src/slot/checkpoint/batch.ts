@@ -1,16 +1,15 @@
 /**
- * What one checkpoint hands to the engine, in batches of bounded size.
+ * The writes of one checkpoint, in batches of bounded size.
  *
- * Records, the pages that existed before, and the applied index go in one batch, the *root switch*: they must be of one moment.
- * Where a frozen slot is larger than a batch, its new pages go before, in batches of their own: nothing that the engine holds leads
- * to them until the root switch. After a crash in between they lie there unreached. The log, replayed, makes the same generation again and
- * gives its pages the same numbers; so they are written over, or deleted with those that were freed, or reclaimed with their generation,
- * before anything can lead to them. Where the whole state is new, as after a FLUSHALL, it counts as garbage until the root switch, because
- * the log may not come that far again before a snapshot takes its place. Nothing is written, ahead or not, that is not committed: so the log can't say otherwise the
- * second time.
+ * Records, pages that existed before, and the applied index go in one batch, the *root switch*: they must be of one moment. If a frozen
+ * slot is larger than a batch, its new pages are written first, in batches of their own: nothing in the engine refers to them until the
+ * root switch. A crash in between leaves them unreachable. Replaying the log makes the same generation with the same page numbers, so they
+ * are overwritten, deleted or reclaimed before anything can refer to them. A wholly new state, as after FLUSHALL, is marked as garbage
+ * until the root switch, because a snapshot may replace the log before replay gets that far. Only committed changes are written, ahead or
+ * not, so replay can't give a different result.
  *
- * Rows are made as the engine asks for them: what is frozen does not change, and a batch of tens of thousands of rows that lived as
- * long as its write would be garbage grown old.
+ * Rows are encoded as the engine asks for them: a frozen state doesn't change, and tens of thousands of rows that lived as long as the
+ * write would end up as garbage in V8's old generation.
  *
  * Left out: which slots go together (checkpoint.ts).
  */

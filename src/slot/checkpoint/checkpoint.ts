@@ -1,11 +1,13 @@
 /**
  * Writes what changed in memory to the engine, off the reply path: the step that lets the binlog be freed.
  *
- * One synced batch is in flight a node. It holds whole slots, each frozen between two entries: its dirty records, its
+ * A node has one synced batch in flight. It holds whole slots, each frozen between two entries: its dirty records, its
  * expiry index, its applied index and, where it changed, the pointer to its state. So what the engine holds of a slot is
- * always its state after exactly the entries up to the applied index beside it. Synced always: LevelDB may lose an unsynced batch and keep a later.
+ * always its state after exactly the entries up to the applied index beside it. Every batch
+ * is synced: LevelDB may lose an unsynced batch and keep a later.
  *
- * The size of a batch has a bound, because each slot's unwritten changes have one: a slot that has reached it applies nothing more until it is frozen.
+ * The size of a batch has a bound, because each slot's unwritten changes have one: a slot
+ * that has reached it applies nothing more until it is frozen.
  * One slot's pages may take more than a batch of several slots: each member that is added to a large collection changes a page,
  * and the longer that page stays unwritten, the more members share one write. What one entry adds beyond the bound goes ahead of the batch
  * where it is new (batch.ts), and makes it larger where it is not.
@@ -39,9 +41,9 @@ export interface Checkpointed {
 
 /** Steps of clearing in one round, for abandoned states and for large keys each: checkpoints must not wait for long. */
 export const CLEARED_STEPS_MAX = 50;
-/** Rounds in a row that a slot may miss. */
+/** After missing this many rounds in a row, a slot is frozen as soon as it is between two entries. */
 const REFUSED_MAX = 3;
-/** How many entries pass between two checks of how much is dirty; one more for each four slots. */
+/** Calls of `mustWait` between two sums of the node's dirty bytes; one more for each four slots. */
 const SUM_EVERY = 32;
 
 /** Compares a slot's state with the engine's. */
@@ -71,7 +73,7 @@ export class Checkpointer {
   private clearedSteps = 0;
   private readonly reclaimer: Reclaimer;
   private readonly garbage: Garbage;
-  /** Slots that could not be frozen in this round, and in how many rounds before it. */
+  /** Slots that could not be frozen in this round, each with the number of rounds in a row that it has missed. */
   private refused = new Map<Checkpointed, number>();
   /** States that arriving snapshots are written to: garbage that must not be cleared. */
   private readonly reserved = new Set<number>();
@@ -158,8 +160,8 @@ export class Checkpointer {
   }
 
   /**
-   * Writes this slot as it is, and `more`, alone: until the next turn of the event loop memory and engine have the same state. Only within
-   * `exclusive`. If the slot can't be frozen now, `more` is not called.
+   * Writes a checkpoint of this slot alone, as it is now, together with `more`: until the next turn of the event loop, memory and engine
+   * have the same state. Call it only within `exclusive`. If the slot can't be frozen now, `more` is not called.
    */
   async writeAlone(slot: Checkpointed, now: WrittenNow, more: MoreWrites): Promise<void> {
     for (let isNow = false; !isNow; ) {
@@ -168,7 +170,7 @@ export class Checkpointer {
         return this.engine.write([...this.ids.counterWrites(), ...more(writtenMeta)], { sync: true });
       const freeze = slot.freeze();
       if (freeze === undefined) return;
-      // It may have been frozen a while ago, and have waited for its commit, or for a round.
+      // The frozen state may be older than the present one: it may have waited for its commit, or for a round.
       isNow = now.isAt(freeze.meta.appliedIndex);
       const taken = { slot, replicaId: slot.replicaId, ...freeze };
       await this.write([taken], isNow ? more(freeze.meta) : []);
@@ -242,7 +244,7 @@ export class Checkpointer {
     const refusedBefore = this.refused;
     this.refused = new Map();
     for (let turn = 0; left.size > 0; turn++) {
-      // Writers wait for full slots, also for those that this round has written. The others have every second turn.
+      // Full slots hold up writers, so they come first, even if this round has already written them. Every second batch the others come first.
       const full = this.fullSlots();
       const order = new Set(turn % 2 === 0 ? [...full, ...left] : [...left, ...full]);
       const taken = this.freezeSome(order, left, refusedBefore);
@@ -311,7 +313,7 @@ export class Checkpointer {
     }
   }
 
-  /** Allows one more step of clearing, if the round has one left. Not at once: nothing waits for it, and clients need the processor. */
+  /** Whether the round may take one more step of clearing. Pauses first: clearing is not urgent, and clients need the processor. */
   private async takeStep(): Promise<boolean> {
     const { clearingRestMs } = this.settings;
     if (this.clearedSteps > 0 && clearingRestMs > 0 && this.mayClear) await pause(this.env, clearingRestMs);

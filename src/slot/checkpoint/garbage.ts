@@ -12,7 +12,7 @@ import { nodeAreaRange, nodeKey, parseNodeKey, stateRange } from '../model/keys.
 const CLEARED_ROWS = 1000;
 
 export class Garbage {
-  /** The oldest state, and the row from which its clearing goes on. */
+  /** The state that is being cleared, and the row at which to go on. */
   private clearing: { readonly stateId: number; readonly from: Buffer } | undefined;
 
   constructor(
@@ -44,7 +44,7 @@ export class Garbage {
   }
 
   private async next(): Promise<number | undefined> {
-    // One more than may be reserved: so there is one to clear among them, if any exists.
+    // Read one more than there are reserved states: if any state may be cleared, one is among these.
     const stateIds = await firstRows(
       this.engine,
       nodeAreaRange('garbage'),
@@ -54,7 +54,7 @@ export class Garbage {
     return stateIds.find((stateId) => !this.reserved.has(stateId));
   }
 
-  /** Clears a part of the state. Answers whether nothing of it is left. */
+  /** Clears a part of the state. Returns whether nothing of it is left. */
   private async clearSome(stateId: number, mayGoOn: () => Promise<boolean>): Promise<boolean> {
     const { from, to } = stateRange(stateId);
     // Deleted rows still cost an iterator that walks over them: go on where the last round stopped.

@@ -59,7 +59,7 @@ export class Reclaimer {
     }
   }
 
-  /** Has a state that was not searched to its end searched again. */
+  /** Runs `reclaimSome`. If that throws, the state is marked to be searched again. */
   private async lookAgainIfBroken(state: Reclaimable, mayGoOn: () => Promise<boolean>): Promise<boolean> {
     const { pages } = state;
     pages.isBeingReclaimed = true;

@@ -9,7 +9,7 @@ import { nodeKey } from '../model/keys.js';
 
 const MARK_VERSION = 1;
 
-/** The batch that makes a marked state the replica's own. Doing it twice is doing it once. */
+/** The batch that makes a marked state the replica's own. Idempotent. */
 export function rootSwitchWrites(
   replicaId: number,
   stateId: number,
@@ -25,7 +25,7 @@ export function rootSwitchWrites(
   ];
 }
 
-/** What the binlog's mark says beyond index and term: where the state is. Members, time and keys are in its meta row. */
+/** The payload of the binlog's mark: the state's id. Members, time and the number of keys are in the state's meta row. */
 export function encodeMark(stateId: number): Buffer {
   return new ByteWriter(5).u8(MARK_VERSION).u32(stateId).finish();
 }

@@ -21,7 +21,7 @@ export interface StoredState {
   readonly isBorn?: true;
 }
 
-/** The pointer until the replica's first checkpoint. Earlier programs read the id alone; they refuse an engine with such rows. */
+/** The pointer of a replica made by a split, until its first checkpoint. Earlier versions refuse an engine with such rows. */
 export function bornPointer(stateId: number): Buffer {
   return Buffer.concat([u32(stateId), Buffer.from([1])]);
 }
@@ -86,7 +86,7 @@ export function isUnbegun({ snapshot }: Pick<MarkedReplica, 'snapshot'>, stored:
   return stored.isBorn === true && snapshot === undefined;
 }
 
-/** Makes pointers follow their marks, and answers the state that each replica goes on from. */
+/** Moves pointers to the states that their marks name, and returns the state that each replica goes on from. */
 export async function finishInstalls(
   engine: Engine,
   states: StoredStates,

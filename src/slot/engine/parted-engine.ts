@@ -1,14 +1,13 @@
 /**
- * States whose rows lie under other states' ids: so a slot that is split hands rows over without touching them, and so one that is merged
- * takes them in.
+ * Lets a state's rows lie under other states' ids, so that a split hands rows over, and a merge takes them in, without copying them.
  *
- * It works on any Engine, and is an Engine itself. Its users read and write a state under its own id, whole, in the order of its keys. For a
- * state in *parts*, a row of its own says which keys' rows lie under which id; this layer puts that id into the keys, and leaves
- * out what belongs to others. Records and pages lie by their key's position in the table, so that a part of them is a range. Rows of
- * expiries, and of lives that are to be reclaimed, lie in other orders: of each id all are read, and those of the own keys are kept.
+ * This is an Engine on top of another Engine. Callers read and write a state under its own id, in the order of its keys. For a state in
+ * *parts*, an extra row lists which interval of keys lies under which id; this layer puts that id into the keys, and skips rows of other
+ * states. Records and pages are sorted by position in the table, so a part of them is one range. Expiry and reclaim rows are sorted
+ * otherwise: all of them are read under each id, and filtered.
  *
- * Invariants: what a state's parts name is named by no other state's; a page lies in the part of its home, so a state that is split
- * has no pages whose home is on the other side than their key (keys.ts, page-keys.ts).
+ * Invariants: no row belongs to the parts of two states; a page lies in the part of its home, so a state that is split has no page whose
+ * home is on the other side than its key (model/keys.ts, model/page-keys.ts).
  */
 import { invariant } from '../../assert.js';
 import { ByteReader, ByteWriter, packed } from '../../bytes.js';
@@ -42,7 +41,7 @@ import {
 } from '../model/position.js';
 import { RowsInOrder, type Source } from './rows-in-order.js';
 
-/** The rows of these keys lie under this id. */
+/** An interval of keys, and the state id under which their rows lie. */
 export interface Part extends Interval {
   readonly under: number;
 }
@@ -146,7 +145,7 @@ export class PartedEngine implements Engine {
   }
 }
 
-/** Makes rows when they are needed (storage/engine/engine.ts). */
+/** Rewrites a batch's keys lazily, as the engine asks for its rows (storage/engine/engine.ts). */
 class PlacedBatch implements EngineBatch {
   /** States whose parts this batch deletes. */
   readonly left = new Set<number>();
@@ -177,7 +176,7 @@ export function positionOfRow(row: Buffer, byName: boolean): Position | undefine
   return area === RECLAIMS ? parseReclaimKey(row).home : undefined;
 }
 
-/** The places of a range of the state's rows, in its order. */
+/** The engine's ranges that hold a range of the state's rows, in order. */
 function sourcesOf(stateId: number, parts: readonly Part[], range: EngineRange): Source[] {
   const ids = [...new Set(parts.map(({ under }) => under))];
   const byName = isByName(parts[0]!.from);

@@ -2,7 +2,7 @@
 import type { Engine, EngineIterator, EngineRange } from '../../storage/engine/engine.js';
 
 export interface Source {
-  /** Rows of several ranges are merged, in the order of what stands behind the first four bytes. */
+  /** Rows of several ranges are merged by their keys, ignoring the state id (the first four bytes). */
   readonly ranges: readonly EngineRange[];
   /** One filter for each range; without it all rows are kept. */
   readonly keeps?: readonly ((key: Buffer) => boolean)[];
@@ -55,7 +55,7 @@ class SourceRows {
     if (this.cursors.length === 1) return first!.take(count);
     const rows: Row[] = [];
     while (rows.length < count) {
-      // Only rows in memory: a step that has some need not wait for more.
+      // Return the rows found so far rather than wait for the engine.
       if (rows.length > 0 && this.cursors.some(({ isEmpty }) => isEmpty)) break;
       for (const cursor of this.cursors) await cursor.fill();
       const heads = this.cursors.filter(({ head }) => head !== undefined).sort(byHead);

@@ -1,7 +1,7 @@
 /**
  * A replica's identity: written to the binlog, synced, before the replica sends its first message.
  *
- * A MemberId is `incarnation * 2^32 + nodeId`: the node can be told from it, and a replica that comes back to a
+ * A MemberId is `incarnation * 2^32 + nodeId`: the node can be read from it, and a replica that comes back to a
  * node it once left is another member.
  */
 import { ByteReader, ByteWriter, FormatError, ofHalves, small } from '../../bytes.js';

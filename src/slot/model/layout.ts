@@ -1,8 +1,8 @@
 /**
- * Which slot of a table has a key. Each slot has an interval of positions (position.ts): in a table by hash they are of equal size, and follow from the
- * slot's number, until one is split; from then on, and in a table by range always, the table says where each of them begins.
+ * Which slot of a table has a key. Each slot has an interval of positions (position.ts). In a table by hash the intervals are equal, and
+ * follow from the slot's number, until a slot is split. From then on, and always in a table by range, the table lists where each begins.
  *
- * A slot keeps its number when others are split, so numbers say nothing of the order: `slotAfter` does. Where one is merged into another,
+ * A slot keeps its number when others are split, so numbers say nothing of the order: `slotAfter` does. When a slot is merged into another,
  * the higher numbers each go down by one.
  */
 

@@ -34,7 +34,7 @@ export interface StringRecord {
   readonly kind: 'string';
   /** A long string lies in pages, and is read through its handle. `put` takes a Buffer of any length. */
   readonly value: Buffer | LongString;
-  /** Slot time in whole milliseconds since the epoch at which the key dies; undefined: never. */
+  /** Slot time in whole milliseconds since the epoch at which the key expires; undefined: never. */
   readonly expireAtMs: number | undefined;
 }
 

@@ -73,9 +73,9 @@ export interface Fields {
   kept(): Iterable<Pair>;
   /** About `count` pairs from a position in hash order (0 <= position < 2^32). Names that share a position come in the same page. */
   scan(position: number, count: number): FieldPage;
-  /** For a hash: when each of these fields dies; undefined: never, or it isn't there. */
+  /** For a hash: when each of these fields expires; undefined: never, or it isn't there. */
   expiries(names: readonly Buffer[]): readonly (number | undefined)[];
-  /** For a hash: when the next of its fields dies; undefined: none ever does. */
+  /** For a hash: when the next of its fields expires; undefined: none ever does. */
   readonly nextDeathMs: number | undefined;
 }
 

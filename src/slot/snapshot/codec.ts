@@ -11,8 +11,8 @@
  *   refused   = text why: nothing more is wanted
  *   installed = nothing more is needed
  *
- * A transferId is never used twice, also not after a restart of its node: an answer may reach a later connection than
- * the one that brought the question. Malformed input throws FormatError and nothing else.
+ * A transferId is never used twice, also not after a restart of its node: an acknowledgement may arrive on a later
+ * connection than the one that carried its message. Malformed input throws FormatError and nothing else.
  */
 import { crc32c } from '@node-rs/crc32';
 import { ByteReader, ByteWriter, FormatError } from '../../bytes.js';

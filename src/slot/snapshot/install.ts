@@ -7,7 +7,7 @@
  *   3. Memory switches, and Raft's log starts after the mark.
  *
  * From the mark to the switch the replica takes no messages, proposes nothing and applies nothing: its log must not move under the
- * mark. Messages lost meanwhile are repeated. No checkpoint is under way (the caller sees to it).
+ * mark. Messages lost meanwhile are repeated. No checkpoint is under way (the caller ensures that).
  */
 import type { MemberId } from '../../raft/message.js';
 import type { BinlogRecord } from '../../storage/binlog/binlog.js';
@@ -27,7 +27,7 @@ export interface ReceivedSnapshot {
   readonly resident: Resident;
 }
 
-/** Sends snapshots of a slot. */
+/** The node's service that sends a slot's snapshots. */
 export interface SlotSnapshots<S> {
   /** Called when a member needs entries that the log no longer has. `snapshotReported` follows, however it ends. */
   wanted(slot: S, member: MemberId): void;

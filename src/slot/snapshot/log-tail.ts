@@ -9,15 +9,15 @@ interface Step {
 }
 
 /**
- * Entries are remembered in runs of this size, or of a fixed share of what all slots may keep: a bound on memory, not on
- * precision that matters. A tail that is to be tiny is kept entry by entry.
+ * Entries are accounted in runs of this size, or of 1/STEPS_A_NODE of the node's tail if that is less, so that the accounting takes bounded
+ * memory. A tiny tail is accounted entry by entry.
  */
 const STEP_BYTES_MAX = 1 << 20;
 const STEPS_A_NODE = 4096;
 /** Bytes that an entry takes in the log beside its data. */
 const ENTRY_OVERHEAD_BYTES = 16;
 
-/** The entries after `index` will be needed. They are kept up to this many bytes beyond the tail. */
+/** The entries after index `after` will be needed. They are kept up to `bytesMax` beyond the slot's share of the tail. */
 export interface LogNeed {
   readonly after: number;
   readonly bytesMax: number;
@@ -30,7 +30,7 @@ export class LogTail {
   private stepBytes = 0;
   private keptBytes = 0;
 
-  /** `nodeTailBytes` is what all slots of the node, `sharers`, may keep together. `recovered`: what the log has already. */
+  /** `nodeTailBytes`: what all slots of the node may keep together. `recovered`: what the log holds already. */
   constructor(
     private readonly nodeTailBytes: number,
     private readonly slotCount: () => number,

@@ -6,7 +6,7 @@
  * acknowledged when it is on disk. When the last is, and count and checksum are right, the meta row makes the state whole,
  * and it is installed in a turn of its own between two rounds of checkpoints (install.ts).
  *
- * Chunks come in order or the transfer is over; so it is when no message comes for too long. One step is worked on at a
+ * The transfer ends if a chunk comes out of order, or no message comes for too long. One step is worked on at a
  * time; what waits is bounded, as the sender's window is.
  */
 import { FormatError } from '../../bytes.js';
@@ -37,7 +37,7 @@ export interface SnapshotReceiverParts {
 
 /** Most chunks that wait to be written; a sender's window is smaller. */
 export const RECEIVED_CHUNKS_MAX = 64;
-/** How often, in the longest allowed silence, the silence is checked, and a message is sent while a large state is installed. */
+/** Checks within each `silenceMs`: for a silent sender or, during the installation, to send it a sign of life. */
 const LOOKS_A_SILENCE = 4;
 
 export class SnapshotReceiver {
@@ -51,7 +51,7 @@ export class SnapshotReceiver {
   private written = 0;
   private complete = false;
   private installing = false;
-  /** True when the next start installs the state: not even the last checkpoint of this one may clear it. */
+  /** True when the next start will install the state: no checkpoint of this process may clear it. */
   private left = false;
   private heardMs: number;
   private work: Promise<void> = Promise.resolve();
@@ -79,7 +79,7 @@ export class SnapshotReceiver {
     this.look();
     this.enqueue(() => this.reserve());
     const installed = await over.finally(() => this.looking?.cancel());
-    // A write that is under way must not end after the clearing.
+    // Wait for a write that is under way: it must not land after the state is cleared.
     await this.work;
     if (!this.left) this.parts.checkpointer.releaseState(this.stateId);
     return installed;

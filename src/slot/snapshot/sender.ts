@@ -5,8 +5,8 @@
  * sees the engine as it was when it was made. So nothing is copied and nothing stops. The view is opened between two rounds of
  * checkpoints: then meta and rows are of one moment, and a state left behind by FLUSHALL is not yet being cleared.
  *
- * Chunks go out ahead of their acknowledgements within a window, at the node's pace. The transfer ends when the member says that
- * it has installed it, says no, or says nothing for too long; or when it has lost its sense: another term, another leader, a
+ * Chunks go out ahead of their acknowledgements within a window, at the node's pace. The transfer ends when the member reports the
+ * installation, refuses, or is silent for too long; or when it is of no use any more: another term, another leader, a
  * member removed. However it ends, `run` resolves.
  */
 import { invariant } from '../../assert.js';
@@ -191,7 +191,7 @@ export class SnapshotSender {
     return new Ended(why);
   }
 
-  /** Restarts the measuring of silence. */
+  /** Restarts the time-out for the member's next answer. */
   private listen(): void {
     const { env, settings } = this.parts;
     this.silence?.cancel();

@@ -1,10 +1,8 @@
-/**
- * A pace in bytes a second, shared by all callers: each gets the time to wait for its turn.
- */
+/** A rate limit in bytes a second, shared by all callers: each gets the time that it must wait. */
 import type { Env } from '../../env.js';
 
 export class Throttle {
-  /** When the bytes that were asked for so far have had their time. */
+  /** The time at which all bytes asked for so far are paid for. */
   private freeAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(

@@ -65,7 +65,7 @@ export function encodeBytes(out: ByteWriter, bytes: string | LongString): void {
   else encodeLongString(out.u8(LONG_BYTES), bytes);
 }
 
-/** What stands behind a head. */
+/** Decodes what follows a record's head: a body of rows, or a run of bytes. */
 export function decodeBeside(
   input: ByteReader,
   kind: RowsKind,

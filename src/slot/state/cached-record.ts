@@ -23,9 +23,9 @@ export interface CachedRecord {
 }
 
 /**
- * A record as memory keeps it. A small string is a JavaScript string of one character a byte: a Buffer of its own costs several
- * hundred bytes, and the collector's time, whatever it holds. Where it never expires it is that string and nothing else: the collector
- * looks at each object again and again, and most keys are such. The empty one is a record too: compare with undefined.
+ * A record as memory keeps it. A small string is a JavaScript string of one character a byte, since a Buffer costs several hundred bytes
+ * and garbage collection time, whatever it holds. Without an expiry, as for most keys, the record is just that string, which saves an
+ * object. The empty string is a record too: compare with undefined.
  */
 export type KeptRecord = string | KeptText | StringRecord | CollectionRecord | HeadedRecord;
 
@@ -105,7 +105,7 @@ export function makeCachedRecord(
   return { name, record, hash14, hash32: before?.hash32 ?? 0, storedExpireAtMs, dirtyAt: undefined };
 }
 
-/** The hash slot, once it is in the cached record. */
+/** The key's hash slot; computed at the first call, and stored in the cached record. */
 export function placedHash14(cached: CachedRecord): number {
   if (cached.hash14 === UNPLACED) {
     const place = placeOf(keyOf(cached.name));

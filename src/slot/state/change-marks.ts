@@ -1,5 +1,5 @@
 /**
- * Answers whether keys have changed since a moment, for reads over several slots that take no locks (docs/units.md).
+ * Checks whether keys have changed since a moment, for reads over several slots that take no locks (docs/units.md).
  *
  * The slot's leader counts changes from the first such read on. Many keys share a counter, so an unchanged key may be reported as changed, but never
  * the other way round. Marks of another leader, or of this one in an earlier term, prove nothing.

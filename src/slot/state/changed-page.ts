@@ -1,14 +1,14 @@
 /**
- * A page of a run of bytes (sparse-bytes.ts) while a command changes it, and until its change is published.
+ * A page of a run of bytes (sparse-bytes.ts) while a command changes it, until the change is published.
  *
- * Mostly a byte or two are changed. They are a list then, and the pool takes just them: it keeps such a page as a `PageInPlace` until the next
- * checkpoint. So an element that is added to a Bloom filter, with a bit in each of eight pages, copies none of them. Where more is changed the
- * page is copied. To whoever reads it in between, in the same transaction, it is a page like any other.
+ * Usually only a byte or two change. They are kept as a list, which the pool applies in place to a `PageInPlace` until the next checkpoint.
+ * So adding an element to a Bloom filter, with a bit in each of eight pages, copies none of them. If more changes, the page is copied.
+ * Later commands of the same transaction read it like any other page.
  */
 import { type ByteList, contentOf, joinLists, listOf } from '../tree/byte-list.js';
 import type { LeafPage, TreePage } from '../tree/page.js';
 
-/** Places and bytes in turn: longer lists take longer to search than a page to copy. */
+/** Most numbers in the list of changes (offset, byte, offset, ...): searching a longer list takes longer than copying the page. */
 const LIST_MAX = 16;
 
 /** Belongs to the pool: its bytes change, so nothing else may keep it from one command to the next. */
@@ -32,16 +32,16 @@ export class ChangedPage implements LeafPage {
 
   private readonly before: LeafPage | string;
 
-  /** What is missing at the end of `before` is zeros. */
+  /** `before` may be shorter than `length`: the rest is zeros. */
   constructor(
     before: LeafPage | string,
     private readonly length: number,
   ) {
-    // Else the commands of a transaction would keep each other's pages.
+    // Flatten, or the commands of a transaction would build a chain of pages that keep each other alive.
     this.before = before instanceof ChangedPage ? pageOf(before.strings) : before;
   }
 
-  /** undefined: it is as before. */
+  /** The byte at this offset; undefined: it is unchanged. */
   at(place: number): number | undefined {
     if (this.whole !== undefined) return this.whole[place];
     const { changes } = this;
@@ -61,7 +61,7 @@ export class ChangedPage implements LeafPage {
     } else for (const [i, byte] of bytes.entries()) this.set(place + i, byte);
   }
 
-  /** Writes at least what is changed into a part of the run, in which the page begins at `start`, or before it. */
+  /** Copies at least the changed bytes into `out`, in which the page begins at `start` (which may be negative). */
   copy(out: Buffer, start: number): void {
     if (start >= out.length || start + this.length <= 0) return;
     if (this.whole === undefined) change(out, this.changes, start);
@@ -73,7 +73,7 @@ export class ChangedPage implements LeafPage {
     return this.list;
   }
 
-  /** Changes what the pool has of the page, if that may be done: no checkpoint has seen it yet. */
+  /** Applies the changes in place to the pool's dirty page `own`, if they were made on that `PageInPlace`. Returns whether it did. */
   changesInPlace(own: TreePage | undefined): boolean {
     if (own !== this.before || !(own instanceof PageInPlace) || this.whole !== undefined) return false;
     change(own.bytes, this.changes, 0);
@@ -106,7 +106,7 @@ function pageOf(strings: ByteList): LeafPage {
   return { kind: 'leaf', width: 1, strings };
 }
 
-/** Leaves out what lies before or behind the bytes. */
+/** Applies the list of changes at offset `start`, skipping those outside `bytes`. */
 function change(bytes: Buffer, changes: readonly number[], start: number): void {
   for (let i = 0; i < changes.length; i += 2) {
     const at = start + changes[i]!;
@@ -114,7 +114,7 @@ function change(bytes: Buffer, changes: readonly number[], start: number): void 
   }
 }
 
-/** Leaves out zeros at the end where they are the greater part. */
+/** Drops trailing zeros if they are more than half of the bytes. */
 function withoutZeros(bytes: Buffer): Buffer {
   let end = bytes.length;
   while (end > 0 && bytes[end - 1] === 0) end--;

@@ -1,7 +1,8 @@
 /**
- * Answers whether a state may still hold, and so count, keys that have expired by a given time.
+ * Checks whether a state may still hold, and so count, keys that have expired by a given time.
  *
- * A hash of which only some fields have expired is due as well, but is no expired key: a count of keys must not wait until a million fields are removed.
+ * A hash of which only some fields have expired is due as well, but is no expired key: a
+ * count of keys must not wait until a million fields are removed.
  */
 import { expiryOf } from './cached-record.js';
 import type { Due } from './expiry.js';

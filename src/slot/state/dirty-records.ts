@@ -72,7 +72,7 @@ export class DirtyRecords {
     }
   }
 
-  /** The first position with `count` records between `from` and it; undefined when there are fewer. */
+  /** The position that lies `count` records after `from`; undefined when there are fewer. */
   positionBehind(count: number, from: ScanPosition): ScanPosition | undefined {
     if (typeof from === 'string') return this.names?.nameBehind(count, from);
     let left = count;

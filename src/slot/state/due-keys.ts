@@ -11,12 +11,12 @@ import type { SlotClock } from '../model/stamp.js';
 import type { ExpiryWindow } from './expiry.js';
 import type { SlotState } from './state.js';
 
-/** After an entry that removes as many keys as it may, clients have this many times as long as it took. */
+/** After an entry that only removes expired keys, the pause for clients is this many times as long as the entry took. */
 const REST_TIMES = 3;
 /** The pause is never longer than this: the node may have been held up by something else. */
 const REST_MS_MAX = 500;
 
-/** The turns of a node's slots. */
+/** Lets a node's slots take turns at removing expired keys, with pauses in between. */
 export class DuePace {
   /** False: expired keys are removed with other writes to their slot, or when a client asks for them. For tests (DEBUG). */
   isOn = true;
@@ -34,7 +34,7 @@ export class DuePace {
     return true;
   }
 
-  /** Ends the turn. The pause counts from its beginning, so that a busy cluster, where an entry takes longer, gets longer pauses. */
+  /** Ends the turn. The pause grows with the turn's whole duration, so a busy cluster, where an entry takes longer, gets longer pauses. */
   turnEnded(): void {
     const nowMs = this.env.monotonicMs();
     this.restsUntilMs = nowMs + Math.min(REST_TIMES * (nowMs - this.beganMs), REST_MS_MAX);

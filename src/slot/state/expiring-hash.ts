@@ -114,7 +114,7 @@ export class ExpiringHash extends EditableHashOrder implements EditableFields {
     return atMs !== undefined && atMs <= this.nowMs;
   }
 
-  /** Replaces expiries; each name comes once. Answers the former ones, in the same order. */
+  /** Replaces expiries; each name comes once. Returns the former ones, in the same order. */
   private replaceExpiries(expiries: readonly FieldExpiry[]): readonly (number | undefined)[] {
     const before = this.times(expiries.map(({ name }) => name));
     const moved = expiries

@@ -90,8 +90,8 @@ export class ExpiryWindow {
   }
 
   /**
-   * Up to `most` keys due at `nowMs`, earliest first, ties by name; stale entries met on the way are dropped. Where the
-   * judge does not know a key, or more may be behind the horizon, nothing is taken: what is named must be loaded before asking again.
+   * Takes up to `most` keys due at `nowMs`, earliest first, ties by name, and drops stale entries on the way. If `judge` doesn't know a
+   * key, or more may be due behind the horizon, nothing is taken: the result names what must be loaded before the next call.
    */
   takeDue(nowMs: number, most: number, judge: (due: Due) => DueVerdict): TakenDue {
     const taken: Due[] = [];
@@ -108,7 +108,7 @@ export class ExpiryWindow {
     const behind = taken.length < most && this.nextMs <= nowMs;
     this.putBack = 0;
     if (unknown.length === 0 && !behind) return { due: taken, unknown, behind };
-    // All that is left comes after them.
+    // Put the taken entries back in front: all others sort after them.
     this.inOrder = [...taken, ...this.inOrder.slice(this.at)];
     this.at = 0;
     this.putBack = taken.length;

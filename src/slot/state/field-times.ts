@@ -3,7 +3,7 @@
  *
  *   members   hash32 | name           -> value, as of any hash
  *   expiries  hash32 | name           -> u64 time in ms; a field that isn't here never expires
- *   deaths    u64 time in ms | name   -> nothing: the same in the order in which they die
+ *   deaths    u64 time in ms | name   -> nothing: the same in the order in which they expire
  *
  * A hash without expiries has the first alone, and pays for nothing else.
  */

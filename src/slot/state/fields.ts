@@ -71,7 +71,7 @@ export class HashOrder implements Fields {
     return undefined;
   }
 
-  /** All pairs from `rank` on. Most readers take `soon` and no more. */
+  /** All pairs from `rank` on. Only the first `soon` are loaded ahead, since most readers stop there. */
   private *upwards(rank: number, soon: number): Iterable<Pair> {
     yield* this.pairs.from(rank, 'up', soon);
     yield* this.pairs.from(rank + soon, 'up');
@@ -128,12 +128,12 @@ export class EditableHashOrder extends HashOrder implements Omit<EditableFields,
     return this.editable.change(inHashOrder(changes));
   }
 
-  /** Changes many fields in one pass. Of several changes to one name the last counts. Answers each name once. */
+  /** Changes many fields in one pass. Of several changes to one name the last counts. Returns each name once. */
   change(changes: readonly Change[]): readonly ChangedField[] {
     return this.changeKept(inHashOrder(changes));
   }
 
-  /** The same for names in their stored form: sorted, each once. */
+  /** Like `change`, for names in their stored form: sorted, each once. */
   changeKept(sorted: readonly Change[]): readonly ChangedField[] {
     const before = this.editable.change(sorted);
     return sorted.map(({ key, value }, i) => {

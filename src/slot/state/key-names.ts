@@ -5,7 +5,7 @@
  * Blocks are loaded where a scan first gets to, and follow each change from then on. They are clean, and a part of the slot's pool: what is
  * evicted is read from the engine again.
  *
- * Where more has changed than is held, and no scan came meanwhile, all blocks go: following costs a write more than nothing.
+ * Keeping blocks up to date slows writes, so all are dropped once there were more changes since the last scan than they hold names.
  */
 import { ALL_NAMES } from '../model/position.js';
 import type { ScanPosition, Walk } from '../model/txn.js';
@@ -116,7 +116,7 @@ export class KeyNames {
     }
   }
 
-  /** Adds loaded names. `unwritten` are records that memory knows better than the engine, in no order. */
+  /** Adds loaded names. `unwritten`: records that are newer in memory than in the engine, in any order. */
   add(loaded: LoadedNames, pin: string, unwritten: Iterable<CachedRecord>): void {
     // Another run may have loaded some of it meanwhile.
     let from = rankOfPosition(loaded.from);
@@ -226,7 +226,7 @@ function endOf(to: ScanPosition | undefined): Buffer | undefined {
   return to === undefined || to === ALL_NAMES.to ? undefined : rankOfPosition(to);
 }
 
-/** Whether a scan answers the same for both records. */
+/** Whether a scan returns the same for both records. */
 function isAlike(one: KeptRecord | undefined, other: KeptRecord | undefined): boolean {
   if (typeof one === 'string' && typeof other === 'string') return true;
   if (one === undefined || other === undefined) return one === other;

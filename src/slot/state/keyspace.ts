@@ -1,8 +1,8 @@
 /**
  * What every type's handlers share about a key as a whole: its type's name and its expiry.
  *
- * Invariant: a record whose time has come is never put. A write that would leave one deletes the key instead, as Redis
- * does, so that a dead key is never seen in SCAN or DBSIZE on the way to its removal.
+ * Invariant: a record that has expired is never put. A write that would leave one deletes the key instead, as Redis
+ * does, so that an expired key is never seen in SCAN or DBSIZE on the way to its removal.
  * Left out: the removal of expired keys (the log does that, see expiry), and anything about a type's own value.
  */
 import type { KeyRecord, Txn, View } from '../model/txn.js';

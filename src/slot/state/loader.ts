@@ -1,10 +1,9 @@
 /**
- * Brings into memory what a run lacks, and keeps the pool within its bound.
+ * Loads what a run lacks into memory, and keeps the pool within its bound.
  *
- * What a waiting run asked for is pinned until the run has ended, or runs that together need more than the pool would evict each
- * other's records for ever. So one that needs more than the pool holds gets it all the same, beyond the bound, and the pool shrinks
- * when it has ended, some at a time. How much a read may hold is bounded by what its reply may be, and of a slot's reads that hold
- * more than its pool one at a time goes on. An entry waits for nobody.
+ * What a run has asked for is pinned until the run ends; otherwise runs that together need more than the pool would evict each other's
+ * records for ever. So a run may exceed the pool's bound, and the pool shrinks in steps when it has ended. A read may hold no more than its
+ * reply may be, and only one of a slot's reads at a time may go on beyond the slot's share. An entry never waits for other runs.
  */
 import { ChurnMap } from '../../churn-map.js';
 import type { Env } from '../../env.js';
@@ -23,8 +22,8 @@ import type { SlotState } from './state.js';
 /** Share of its allowed memory that a slot keeps when it evicts: a little less than all, so that not every load evicts. */
 const KEPT_SHARE = 0.9;
 /**
- * Records or pages asked of the engine at once: the event loop has its turn in between, and a checkpoint that ends meanwhile, which
- * makes what is on its way worthless, costs one slice and not all.
+ * Records or pages read from the engine at once. The event loop runs in between, and a checkpoint that ends meanwhile invalidates only the
+ * slice that is being read.
  */
 const LOADED_AT_ONCE = 256;
 /** Records and pages that are dropped before the event loop gets its turn. */
@@ -42,7 +41,7 @@ export interface LoaderParts {
 export class Loader {
   private readonly pins = new Pins();
   private readonly loadedBytes = new WeakMap<object, number>();
-  /** What is pinned takes the pool over its bound: it isn't searched again before it holds this much, ... */
+  /** While pins keep the pool over its bound, eviction is not tried again until the pool holds this much, ... */
   private looksAgainAtBytes = 0;
   /** ... or fewer names than this are pinned. */
   private looksAgainAtPins = 0;

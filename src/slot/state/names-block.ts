@@ -82,7 +82,7 @@ export class NamesBlock {
   }
 
   /**
-   * Adds keys from `from` on and before `to` until the page has as many as it may, and those that share the last one's position. Answers the
+   * Adds keys from `from` on and before `to` until the page has as many as it may, and those that share the last one's position. Returns the
    * position of the next one, or undefined where the block has no more of them.
    */
   read(from: Buffer, to: Buffer | undefined, page: GrowingPage): ScanPosition | undefined {

@@ -40,7 +40,7 @@ export class OrderedNames {
     }
   }
 
-  /** The name with `count` names between `from` and it; undefined when there are fewer. */
+  /** The name that lies `count` names after `from`; undefined when there are fewer. */
   nameBehind(count: number, from: string): string | undefined {
     let left = count;
     for (let runAt = this.runOf(from); runAt < this.runs.length; runAt++) {

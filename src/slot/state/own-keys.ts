@@ -1,4 +1,4 @@
-/** The part of its table's keys that a state has, and what a split or a merge still has to do with it before anything else. */
+/** Which of its table's keys a state owns, and the split or merge that is under way, as read from its internal records. */
 
 import type { InternalChanges, InternalRecords } from '../model/internal-records.js';
 import {
@@ -33,7 +33,7 @@ export class OwnKeys {
   expectedSource: number | undefined;
   /** The group that has taken over its keys, or is about to. */
   mergeTarget: MergeTarget | undefined;
-  /** Counts what a split would take away. */
+  /** Set on the leader while it counts the keys that a split would take away. */
   survey: Survey | undefined;
   /** Added to the log's index to number the generations of large keys. */
   livesBefore = 0;

@@ -6,7 +6,7 @@
  *   (being written by a checkpoint). Those are never evicted.
  * - A retired generation has no shelf: its pages go at once, however many. A checkpoint that freezes after that leaves a reclaim row
  *   in the engine, in the batch that takes the key's record away, and no page of that generation.
- * - A page that is missing here and asked for by a living key is in the engine, unless it may be missing there, too (sparse-pages.ts).
+ * - A live key's page that is missing here is in the engine, unless it is a sparse page of zeros (sparse-pages.ts).
  */
 import { invariant } from '../../assert.js';
 import { DamageError } from '../../storage/damage.js';
@@ -35,7 +35,7 @@ export interface Pinned {
 /** What a map entry, a cached page, and a page's objects cost beside its strings; measured, rounded up. */
 const PAGE_OVERHEAD_BYTES = 480;
 const ROW_OVERHEAD_BYTES = 4;
-/** Pages that are looked at for each one that may be dropped: there may be as many as memory holds, and the event loop must go on. */
+/** An eviction examines at most this many pages for each one that it may drop, so that it doesn't hold up the event loop. */
 const LOOKED_AT_EACH = 5;
 
 /** The name that pins a page. No key's name holds its first character. */
@@ -50,14 +50,14 @@ export class PagePool {
   private frozen: FrozenPages | undefined;
   private unwrittenBytes = 0;
   private retirements = 0;
-  /** Where the last search for pages to evict ended. The next one goes on from there, round and round. */
+  /** The clock hand of eviction: each search goes on where the last one ended. */
   private hand = this.round();
-  /** Pages looked at since one was dropped. */
+  /** Pages examined since the last one was dropped. */
   private passed = 0;
   bytes = 0;
   /** The engine may have reclaim rows that were not processed yet. */
   mayReclaim = true;
-  /** They are being processed. */
+  /** True while reclaim rows are being processed. */
   isBeingReclaimed = false;
 
   /** Whether the engine may have pages of retired generations, with or without a reclaim row. */
@@ -120,7 +120,7 @@ export class PagePool {
       this.unwrittenBytes -= shelf.dirtyBytes;
       this.dirtyShelves.delete(shelf);
       this.shelves.delete(generation.name);
-      // Eviction may be in the middle of it.
+      // The eviction hand may still be iterating over this shelf.
       shelf.pages.clear();
     }
     this.retired.push(generation);
@@ -180,8 +180,8 @@ export class PagePool {
   }
 
   /**
-   * Brings pages into memory and answers how many bytes; one that came meanwhile stays. `still`: whether what was read may yet be
-   * taken for the newest.
+   * Loads pages into memory, and returns how many bytes were added. A page that was cached meanwhile is kept. `still`: whether the rows
+   * that were read are still the newest.
    */
   async load(
     engine: Engine,
@@ -200,7 +200,7 @@ export class PagePool {
     const before = this.bytes;
     missing.forEach(({ generation, page }, i) => {
       const bytes = rows[i];
-      // A retired generation needs no page. But a living key's page that is nowhere would be asked for again for ever.
+      // A missing page may belong to a generation that was retired meanwhile. Otherwise it is damage, and would fault again and again.
       if (bytes === undefined && retirements !== this.retirements) return;
       if (bytes === undefined && !isSparse(page))
         throw new DamageError(
@@ -217,8 +217,8 @@ export class PagePool {
   }
 
   /**
-   * Drops clean pages until at most `bytes` are held, or `most` are dropped; who was read since the last look has another chance. Answers
-   * how many, and whether there may be more for the next turn of the event loop.
+   * Drops clean pages until at most `bytes` are held, or `most` are dropped. A page that was read since the hand last passed gets a second
+   * chance. Returns how many were dropped, and whether eviction should go on in the next turn of the event loop.
    */
   evict(bytes: number, pinned: Pinned, most: number): Omit<Evicted, 'records'> {
     let pages = 0;
@@ -278,7 +278,7 @@ export class PagePool {
     const more = bytes - (before?.bytes ?? 0);
     shelf.dirtyBytes += more;
     if (before !== undefined) {
-      // No checkpoint has seen this page.
+      // The page is dirty and not frozen, so it may be changed in place.
       before.content = content;
       before.bytes = bytes;
       this.grow(shelf, more);

@@ -5,10 +5,7 @@
 import type { Generation } from '../model/body.js';
 import type { PageNumber, TreePage } from '../tree/tree.js';
 
-/**
- * While a page is dirty its newest version takes the place of the one before, or is that one with other bytes (changed-page.ts); what is frozen
- * never changes.
- */
+/** A page in the pool. While it is dirty, its content is replaced or changed in place (changed-page.ts). A frozen page never changes. */
 export interface CachedPage {
   /** Undefined when the page was freed. */
   content: TreePage | undefined;

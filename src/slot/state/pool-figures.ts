@@ -2,9 +2,9 @@
  * Counters of a node's buffer pools and reads, for metrics and INFO.
  */
 export interface PoolFigures {
-  /** How often a run lacked something. */
+  /** Page faults that needed a load. */
   faults: number;
-  /** How often the run was begun again that was begun again most. */
+  /** The most restarts that a single run has needed. */
   rerunsMost: number;
   recordsLoaded: number;
   pagesLoaded: number;

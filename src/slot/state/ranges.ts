@@ -1,6 +1,4 @@
-/**
- * Loads names of keys for scans: those of the engine's records, in their order, and what memory knows better.
- */
+/** Loads key names for scans: those of the engine's records, in their order, corrected by the changes that are not written yet. */
 import type { Engine } from '../../storage/engine/engine.js';
 import { nextRows } from '../../storage/engine/rows.js';
 import { nameOf, parseRecordKey, positionOf, recordRangeEnd, recordRangeStart } from '../model/keys.js';
@@ -17,7 +15,7 @@ const KEYS_LOADED = 500;
 /** A walk begins anew after each load, and gets more each time, up to this many keys. */
 const KEYS_LOADED_MAX = 32_000;
 
-/** What is known from loads for a run that begins anew after each of them. */
+/** What a run keeps across its restarts after loads. */
 export class RangeCache {
   /** Number of loads of names so far. */
   loads = 0;
@@ -26,10 +24,10 @@ export class RangeCache {
   constructor(public announcedEntries = 0) {}
 }
 
-/** Without a number of entries the length of a run isn't limited. */
+/** A RangeCache as a view reads it. Without `announcedEntries` a run may read any number of entries. */
 export type RunRanges = Partial<Readonly<RangeCache>>;
 
-/** Loads the beginning of what a walk lacks, whole positions of it. The records' values, which may be large, are dropped at once. */
+/** Loads the first names that a walk lacks, never splitting a position. The records' values, which may be large, are dropped at once. */
 export async function loadRange(
   engine: Engine,
   state: SlotState,

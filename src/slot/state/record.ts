@@ -24,7 +24,7 @@ import {
 import type { KeptRecord } from './cached-record.js';
 
 const VERSION = 1;
-/** A kind's place is its number on disk. */
+/** A kind's index here is its number on disk. */
 const TYPES = [
   undefined,
   'string',

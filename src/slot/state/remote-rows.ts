@@ -85,7 +85,7 @@ export function encodeEffects({ records, lives }: Changes): Buffer {
   return out.finish();
 }
 
-/** Applies the effects. The keys are as the unit has seen them, as it has locked them. */
+/** Applies a unit's effects. The keys are still as the unit read them, because it has locked them. */
 export function takeOver(host: EditHost, effects: Buffer, nowMs: number): void {
   if (keysIn(effects) === 0) return;
   const input = new ByteReader(effects);

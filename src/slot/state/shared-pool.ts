@@ -9,8 +9,8 @@
  */
 
 /**
- * This part of the pool is for what comes while slots above their share give memory back. They are asked again when so much has come:
- * until then they are still doing it, or can't.
+ * The share of the pool that is kept free for new loads while slots above their share give memory back. They are asked again only after
+ * this much more was loaded: until then they are still evicting, or can't.
  */
 const RESERVED_PART = 1 / 64;
 
@@ -41,7 +41,7 @@ export class SharedPool {
     if (this.members.delete(member)) this.heldBytes -= member.heldBytes;
   }
 
-  /** Notes how much a member holds, and answers how much it may hold. */
+  /** Notes how much a member holds, and returns how much it may hold. */
   roomOf(member: PoolMember, heldBytes: number): number {
     if (!this.members.has(member)) return heldBytes;
     this.heldBytes += heldBytes - member.heldBytes;
@@ -63,7 +63,7 @@ export class SharedPool {
   }
 }
 
-/** One slot's part in it. */
+/** One slot's membership in the pool. */
 export class PoolMember {
   /** Bytes that it last reported. */
   heldBytes = 0;

@@ -3,7 +3,7 @@
  * there.
  *
  * A short run lies in the key's record. A longer one lies in pages of one size, found by their place in it: so a bit is read and set without
- * a tree. A page that nothing was written to is nowhere (sparse-pages.ts): a filter for a billion elements is made at once.
+ * a tree. A page that was never written is not stored (sparse-pages.ts): a filter for a billion elements is made at once.
  */
 import { packed, unpacked } from '../../bytes.js';
 import type { ModuleKind } from '../../module-kinds.js';
@@ -18,7 +18,7 @@ import type { EditHost, ReadHost } from './hosts.js';
 import type { PageHandle, PageReader } from './paged.js';
 import { FIRST_SPARSE_PAGE, ZEROS } from './sparse-pages.js';
 
-/** Above all numbers: none of a living value's pages may be written before its record. */
+/** A `newFrom` above all page numbers: no page of an existing value may be written ahead of its record. */
 const NONE_NEW: PageNumber = 0xffffffff;
 
 export function readSparseBytes(host: ReadHost, key: Buffer, kind: ModuleKind): SparseBytes {
@@ -48,7 +48,7 @@ export function copyBytes(host: PageHandle, record: BytesRecord, to: Buffer): By
 function recordAt(host: ReadHost, key: Buffer, kind: ModuleKind): BytesRecord | undefined {
   const record = host.get(key);
   if (record === undefined) return undefined;
-  // Handlers look first; this is theirs to mend, and costs the command and not the process.
+  // Handlers check the kind first. If one doesn't, that fails the command and not the process.
   if (record.kind !== kind || !('bytes' in record))
     throw new Error(`a handle to a ${kind} opened on a ${record.kind}`);
   return record;
@@ -149,7 +149,7 @@ class Editor extends Reader implements EditableSparseBytes {
       const number = Math.floor((place + from) / pieceBytes);
       const start = place + from;
       from += part.length;
-      // What was never written need not be written to hold zeros.
+      // Writing zeros over zeros would only create needless pages.
       const isSame = isZeros(part) && isZeros(this.slice(start, start + part.length));
       if (!isSame) this.pieceAt(number).write(at, part);
     }
@@ -184,7 +184,7 @@ class Editor extends Reader implements EditableSparseBytes {
     if (typeof before === 'string' && length <= host.limits.inlineBytesMax)
       return pieces.size === 0 && length === before.length ? before : packed(this.slice(0, length));
     const isNew = typeof before === 'string';
-    // What lay in the record goes to pages, too.
+    // The bytes that lay in the record move to pages, too.
     if (isNew) for (let at = 0; at < before.length; at += pieceBytes) this.pieceAt(at / pieceBytes);
     const generation = isNew ? beginRun(host, this.key) : before.generation;
     for (const [number, piece] of pieces) {
@@ -195,7 +195,7 @@ class Editor extends Reader implements EditableSparseBytes {
   }
 }
 
-/** With its first page, empty or not: by that it is known that what is missing in memory is nowhere else. */
+/** Begins a generation by writing its first page, even if empty: so the pool knows the generation from its start, and that it holds all its pages. */
 function beginRun(host: PageHandle, key: Buffer): Generation {
   const generation = host.newGeneration(key);
   host.writePage({ generation, page: FIRST_SPARSE_PAGE }, ZEROS, 1);
@@ -212,7 +212,7 @@ function numberAt({ chunkBytes }: LongString, place: number): PageNumber {
   return FIRST_SPARSE_PAGE + Math.floor(place / chunkBytes);
 }
 
-/** The pages of the bytes `from` to `to`, without the last, as many at a time as are loaded together. */
+/** The pages of the bytes from `from` up to but excluding `to`, in groups that are loaded together. */
 function* groupsOf({ chunkBytes }: LongString, from: number, to: number): Generator<PageNumber[]> {
   const end = Math.ceil(to / chunkBytes);
   for (let first = Math.floor(from / chunkBytes); first < end; first += READ_AHEAD_PAGES_MAX) {

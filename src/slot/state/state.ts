@@ -65,7 +65,7 @@ export class SlotState {
   private complete: boolean;
   keys: number;
   private recordsBytes = 0;
-  /** Changes whenever the engine's content may have changed under a range that was loaded. */
+  /** Changes whenever the engine's content may have changed, which invalidates loads under way. (Not the generation of a large key.) */
   generation = 0;
   readonly options: StateOptions;
 
@@ -146,8 +146,8 @@ export class SlotState {
   }
 
   /**
-   * Publishes a change. The key's presence must be known (see find). A generation that was the key's is over, unless the same run
-   * gave it to another key: then it is in `kept`.
+   * Publishes a change. The key's presence must be known (see `find`). The key's former generation is retired, unless a key that the same
+   * run wrote still has it: then it is in `kept`.
    */
   publish(name: string, record: KeyRecord | undefined, kept: ReadonlySet<string> = NO_NAMES): void {
     const before = this.cachedRecords.get(name);
@@ -181,7 +181,7 @@ export class SlotState {
     this.internal.moved();
   }
 
-  /** Whether the key still has this expiry. A locked key stays until it is unlocked. */
+  /** Whether the key still has this expiry. For a locked key the entry counts as stale: it is added again when the lock is released. */
   judgeDue = ({ name, expireAtMs }: Due): DueVerdict => {
     if (this.locks.isHeld(name)) return 'stale';
     const cached = this.cachedRecords.get(name);
@@ -206,7 +206,7 @@ export class SlotState {
     });
   }
 
-  /** Like `load`, for pages; answers how many bytes came. */
+  /** Like `load`, for pages; returns how many bytes were added. */
   loadPages(needs: readonly PageOfGeneration[]): Promise<number> {
     const { stateId, generation } = this;
     const still = (): boolean => stateId === this.stateId && generation === this.generation;
@@ -219,7 +219,7 @@ export class SlotState {
     const { horizon } = expiry;
     if (horizon === undefined) return;
     const { part, next } = await readExpiries(this.engine, stateId, horizon, expiry.kept);
-    // An expiry that was written meanwhile is in neither part. And when the horizon has moved, another part is needed.
+    // A checkpoint that ended meanwhile may have written expiries that `part` lacks. And if the horizon has moved, another part is needed.
     if (stateId !== this.stateId || generation !== this.generation || horizon !== expiry.horizon) return;
     expiry.extend(part, next, this.unwrittenExpiries());
   }
@@ -231,7 +231,7 @@ export class SlotState {
     }
   }
 
-  /** Takes everything dirty as one unit to be written. */
+  /** Freezes everything dirty, to be written by one checkpoint. */
   freeze(): FrozenState {
     invariant(this.frozen === undefined, 'two freezes of one state');
     const { stateId, abandoned: abandonedStateIds, dirty: cachedRecords } = this;
@@ -242,13 +242,13 @@ export class SlotState {
     return this.frozen;
   }
 
-  /** Drops the frozen unit, as another state replaces this one. */
+  /** Drops the frozen changes, as another state replaces this one. */
   dropFrozen(): void {
     this.frozen = undefined;
     this.pages.dropFrozen();
   }
 
-  /** Called when the frozen unit is in the engine, synced. */
+  /** Called when the frozen changes are in the engine, synced. */
   thaw(): void {
     const { frozen } = this;
     invariant(frozen !== undefined, 'thaw without freeze');
@@ -274,7 +274,7 @@ export class SlotState {
     let records = 0;
     let left = isCut ? 0 : this.cachedRecords.size;
     for (const cached of this.cachedRecords.values()) {
-      // All that is left must stay: searching for more at each load would cost as much as all there is.
+      // Stop when no clean record is left: otherwise every load would search all records in vain.
       const clean = this.recordsBytes - this.unwrittenRecordBytes;
       if (this.poolBytes <= bytes || pages + records >= most || clean <= 0 || left-- === 0) break;
       if (pinned.has(cached.name) || this.dirty.has(cached) || this.frozen?.cachedRecords.has(cached)) {
@@ -303,7 +303,7 @@ export class SlotState {
     yield* this.dirty.between(from, to);
   }
 
-  /** The end of a walk's part with about `count` such records at most: adding them to the engine's takes time, too. */
+  /** Ends a walk early enough to include only about `count` unwritten records: merging them with the engine's rows takes time, too. */
   endOfUnwritten(count: number, { from, to }: Walk): ScanPosition | undefined {
     const ends = [this.dirty, this.frozen?.cachedRecords].map((one) => one?.positionBehind(count, from));
     return ends.reduce(

@@ -101,7 +101,7 @@ class StreamEditor implements EditableStream {
   }
 }
 
-/** Answers by how many bytes the rows have grown. A single row, as most commands change, costs less by itself. */
+/** Applies the changes, and returns by how many bytes the rows have grown. A single change, the usual case, takes a faster path. */
 function changeRows(rows: EditableOrdered, changes: readonly Change[]): number {
   const [first] = changes;
   if (first === undefined) return 0;

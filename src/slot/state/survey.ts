@@ -19,7 +19,7 @@ export class Survey {
   keys = 0;
   /** Names of keys whose pages lie on the other side of the cut. */
   readonly misplaced = new Set<string>();
-  /** Keys that have changed since the walk began, and are or were misplaced: what the walk finds of them is old. */
+  /** Keys that have changed since the walk began, and are or were misplaced: the walk's records of them are stale. */
   private readonly known = new Set<string>();
   /** The state was replaced: the result is invalid. */
   isOver = false;

@@ -3,7 +3,7 @@
  *
  * A string that is longer than the bound lies in pages of one size, numbered by their place in it: so a byte is found without a
  * tree, and a change writes the pages that it touches. What replaces a whole string does not come here (Txn.put); one that has
- * got long here goes to pages, and stays there. Pages of zeros are written like others: a page that is nowhere is a broken state.
+ * got long here goes to pages, and stays there. Pages of zeros are written like others: a missing page is damage.
  */
 
 import type { Generation, LongString } from '../model/body.js';
@@ -163,7 +163,7 @@ function overwritten(host: PageHandle, old: LongString, at: number, bytes: Buffe
   prefetch(host, generation, pages.filter(isKept));
   for (const page of pages) {
     const start = (page - 1) * chunkBytes;
-    // It gets memory of its own: the request's memory is freed with the request.
+    // The page gets memory of its own, so that it doesn't keep the request's memory alive.
     const chunk = Buffer.alloc(Math.min(chunkBytes, end - start));
     if (isKept(page)) chunkAt(host, generation, page).copy(chunk);
     bytes.copy(chunk, Math.max(0, at - start), Math.max(0, start - at));

@@ -55,7 +55,7 @@ export function editFields(host: EditHost, key: Buffer, kind: 'hash' | 'set'): E
   return new FieldsHandle(host, key, kind);
 }
 
-/** Removes up to `most` expired fields of a hash, the earliest first, and the key with the last one. Answers how many. */
+/** Removes up to `most` expired fields of a hash, the earliest first, and the key with the last one. Returns how many. */
 export function removeDeadFields(host: EditHost, key: Buffer, most: number): number {
   return change(host, key, 'hash', ({ expiring }) =>
     expiring === undefined ? 0 : new ExpiringHash(expiring, host.nowMs).removeDead(most),

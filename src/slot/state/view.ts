@@ -1,8 +1,8 @@
 /**
  * The common part of View and Txn (write-txn.ts) over one slot's state, and the View.
  *
- * Expired keys are invisible to both: a Txn removes those that it meets, a View asks for a clock entry first, unless an entry of that
- * time or later is applied already; so that a key that was seen to be expired stays so on every replica.
+ * Expired keys are invisible to both. A Txn removes those that it meets. A View first asks for a clock entry, unless an entry stamped at or
+ * after the expiry is applied already. So a key that was once seen as expired stays so on every replica.
  */
 
 import type { ModuleKind } from '../../module-kinds.js';
@@ -47,7 +47,7 @@ import { pagesOfTexts, readText } from './text.js';
 import { readFields, readItems, readSorted } from './value-editors.js';
 import { untilMsOf } from './watches.js';
 
-/** Shorter reads end before peers miss the node. */
+/** A read of fewer entries ends before peers notice the node's silence. */
 const LONG_READ_ENTRIES = 50_000;
 const NOTHING: FoundPage = { rows: [], next: undefined };
 
@@ -309,7 +309,7 @@ function byName(one: Found, other: Found): number {
 
 export class ReadView extends BaseView {
   protected override readonly hidesStored = false;
-  /** Keys that the handler looked for: one that it looks at several times in a row counts once. */
+  /** Keys that the handler found and missed; several accesses to one key in a row count once. */
   found = 0;
   missed = 0;
   private lookedFor: Buffer | undefined;

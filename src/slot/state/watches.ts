@@ -18,14 +18,14 @@ export interface ChangeListener {
 }
 
 export class Watches {
-  /** Gets the same changes for clients that wait for keys. */
+  /** Receives every change, too, for clients that are blocked on keys. */
   waiting: ChangeListener | undefined;
   /** Clients that keep copies of keys. */
   readonly readers = new KeyReaders();
   readonly marks = new ChangeMarks();
   /** The count at which each name was last touched. */
   private readonly touchedAt = new Map<string, number>();
-  /** It is never reset, even when names are forgotten: a later WATCH must not cover earlier changes. */
+  /** Counts changes. It is never reset, even when names are forgotten: a later WATCH must not hide earlier changes. */
   private count = 0;
   private epoch = 0;
 
@@ -36,7 +36,7 @@ export class Watches {
     this.touchedAt.clear();
   }
 
-  /** Answers a token for `isUntouched`. `untilMs`: when the next of the keys or their fields expires, which touches no key. */
+  /** Returns a token for `isUntouched`. `untilMs`: when the first of the keys or their fields expires, since expiry counts as no touch. */
   watch(names: readonly string[], untilMs = Number.POSITIVE_INFINITY): string {
     for (const name of names) {
       const touchedAt = this.touchedAt.get(name) ?? this.count;

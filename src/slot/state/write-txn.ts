@@ -171,7 +171,7 @@ export class WriteTxn extends BaseView implements Txn, PageHandle {
         before: factsOf(had ? record : this.committed(name)),
         after: factsOf(effects.get(name)),
       }));
-    // Different after a command that cleared the slot: then there are no single keys to report.
+    // `clear` replaces `effects`: after a command that cleared the slot there are no single keys to report.
     return () => (effects === this.effects ? changes() : []);
   }
 
@@ -307,7 +307,7 @@ export class WriteTxn extends BaseView implements Txn, PageHandle {
   }
 
   protected override metDead(key: Buffer): void {
-    // A scan meets keys that only the engine's page knows; a removal is published over a known record only.
+    // A scan may meet a key whose record is not in memory, and a removal can only be published over a known record.
     if (this.unknown(key)) throw new PageFault([{ kind: 'record', key }]);
     this.remove(this.nameOf(key));
   }

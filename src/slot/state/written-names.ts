@@ -4,7 +4,7 @@ import { type Interval, isWithin } from '../model/position.js';
 /** One of this many names is kept. */
 const EVERY = 16;
 const KEPT = 64;
-/** Fewer names prove nothing. */
+/** With fewer names than this, `mostIn` gives no result. */
 const FEWEST = 32;
 
 export class WrittenNames {

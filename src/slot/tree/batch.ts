@@ -1,7 +1,7 @@
 /**
  * Reads or changes many keys of an ordered tree in one pass.
  *
- * Sorted keys part on their way down as the pages do, so each page is read once, however many of them lie in it, and what memory
+ * The sorted keys are divided among the children at each level, so each page is read once, however many of them lie in it, and what memory
  * lacks of a level is loaded together. A change then makes each page anew once, from the leaves up; one that got too large
  * becomes as many as it needs. A tree that was empty is built full.
  *
@@ -45,16 +45,16 @@ export interface KeyChange {
   readonly value: Buffer | undefined;
 }
 
-/** Without a separator it has that of the row it stands in. */
+/** A child without a separator keeps that of the row that it replaces. */
 type StoredChild = Omit<Child, 'separator'> & Partial<Pick<Child, 'separator'>>;
 
 export interface ChangedTree {
   readonly root: TreeRoot;
-  /** What each key had before. */
+  /** Each key's previous value. */
   readonly before: readonly (Buffer | undefined)[];
 }
 
-/** A page that some of the keys lead to. Most are leaves, one for each key. */
+/** A page that some of the keys lead to. */
 class Visit {
   page!: TreePage;
   /** The leaf's new page; `page` itself when nothing changes. */
@@ -128,7 +128,7 @@ function waysTo(pages: Pages, root: TreeRoot, keys: readonly Buffer[]): Visit[][
   }
 }
 
-/** The keys of a page by the child that they belong below. */
+/** Divides a page's keys among the children that they belong to. */
 function partsOf({ page, from, to }: Visit, keys: readonly Buffer[]): Visit[] {
   const parts: Visit[] = [];
   const inner = page as InnerPage;
@@ -149,7 +149,7 @@ class Pass {
   readonly small: Buffer[] = [];
   private readonly writer: PageWriter;
   private readonly keys: readonly Buffer[];
-  /** The new keys and values, two strings a change; made where several of them meet in a leaf. */
+  /** The new keys and values, two strings for each change; built only if several changes fall into one leaf. */
   private joined: ByteList | undefined;
   private filling: Filling = 'even';
 
@@ -214,7 +214,7 @@ class Pass {
     return leafOfLists(2, slices);
   }
 
-  /** Keys that lie apart, in a large tree, meet a leaf each. */
+  /** The fast path for a single change in a leaf, which is the usual case in a large tree. */
   private withOne(leaf: LeafPage, { key, value }: KeyChange): LeafPage {
     const row = rowOfKey(leaf, key);
     const before = holdsKey(leaf, row, key) ? stringAt(leaf.strings, 2 * row + 1) : undefined;
@@ -225,7 +225,7 @@ class Pass {
     return { kind: 'leaf', width: 2, strings };
   }
 
-  /** Loads what will be read when small leaves join others. */
+  /** Prefetches the neighbours that underfull leaves will be joined with. */
   private nameNeighbours(parents: readonly Visit[]): void {
     const wanted: PageNumber[] = [];
     for (const { page, below } of parents) {
@@ -272,7 +272,10 @@ class Pass {
     return joinRows(page, [...slices, rowsFrom(page, kept, rowsOf(page))]);
   }
 
-  /** Nearly always one page takes the place of another, and keeps its separator: making that a Buffer would cost as much as the search. */
+  /**
+   * Stores a changed child. Nearly always one page replaces another and keeps its separator, which is then left out: making a Buffer of it
+   * would cost as much as the search.
+   */
   private store(parent: InnerPage, child: Visit): StoredChild[] {
     const page = this.contentOf(child);
     const { number } = child;
@@ -309,7 +312,7 @@ class Pass {
   }
 }
 
-/** Full pages where all is new at one end of the tree: there the next ones are expected. */
+/** Pages are filled completely if all keys are new at one end of the tree, since the next keys are expected there, too. */
 function fillingOf(levels: readonly (readonly Visit[])[], keys: readonly Buffer[]): Filling {
   if (levels.some(({ length }) => length > 1)) return 'even';
   const pages = levels.map(([visit]) => visit!);

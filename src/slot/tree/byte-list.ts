@@ -1,33 +1,31 @@
 /**
  * A list of byte strings in one piece of memory: what the pages of a collection are made of.
  *
- * A page of thirty entries as sixty Buffers would weigh several times its bytes and be that much more work for the garbage
- * collector. Here it is one JavaScript string of a character a byte: a Buffer is an object that the collector must look at and an
- * allocation that somebody must give back, and with three hundred thousand of them at once that takes half a second. Where the strings
- * end stands in it, too: a member that is added to a large collection meets a page that no cache holds, and an array beside it would be as
- * much again to fetch and to write.
- * What is larger than a usual page is a Buffer all the same: it is soon copied, and strings lie in the heap, which has a bound.
+ * A page of thirty entries as sixty Buffers would take several times its bytes, and burden the garbage collector: freeing three hundred
+ * thousand Buffers at once takes half a second. So a small list is one JavaScript string of one character a byte. The end offsets are in
+ * that string, too: a write to a large collection usually meets a page that is in no processor cache, and a separate array would double the
+ * memory accesses. A list larger than a usual page is a Buffer, which is quick to copy and lies outside the bounded heap.
  *
- * A list never changes, and owns its memory: joining copies, so that a list keeps nothing larger alive (a log entry, a
- * shared slab). Strings given out are Buffers of their own, or parts of one that was made for them together.
+ * A list never changes, and owns its memory: joining copies, so that a list keeps nothing larger alive (a log entry, a shared slab).
+ * Strings given out are Buffers of their own, or parts of one that was made for them together.
  */
 import { ownBytes, unpacked } from '../../bytes.js';
 
 export interface ByteList {
   readonly count: number;
-  /** A Buffer holds the strings alone; a JavaScript string has where each of them ends before them, the low one of two characters first. */
+  /** A Buffer holds only the strings. A JavaScript string begins with their end offsets: two characters each, the low byte first. */
   readonly bytes: string | Buffer;
   /** Where each string of a Buffer ends; it begins where the one before ends. */
   readonly ends: readonly number[] | undefined;
 }
 
-/** To be read in full: the strings that are taken of it alias it. */
+/** A list unpacked for reading all of it: strings taken from it alias its Buffer. */
 export interface OpenList extends ByteList {
   readonly bytes: Buffer;
   readonly ends: readonly number[];
 }
 
-/** The strings `from` to `to`, without the last. */
+/** The strings from `from` up to but excluding `to`. */
 export interface ListSlice {
   readonly list: ByteList;
   readonly from: number;
@@ -38,13 +36,13 @@ export const NO_BYTES = Buffer.alloc(0);
 
 /** Up to here strings are compared byte by byte: for short ones a call out of JavaScript costs more than the loop. */
 const NEAR_BYTES = 32;
-/** A list of more, with its ends, is a Buffer. */
+/** A list that is larger than this, end offsets included, is a Buffer. */
 const STRING_BYTES_MAX = 4096;
 const END_BYTES = 2;
 /** Small lists are put together here. */
 const scratch = Buffer.alloc(STRING_BYTES_MAX);
 
-/** A list that is being put together; one at a time. */
+/** A list that is being built. Only one may exist at a time, since small ones share `scratch`. */
 class Draft {
   private readonly out: Buffer;
   /** Where the strings begin in `out`. */
@@ -69,7 +67,7 @@ class Draft {
     this.endsAt(this.used);
   }
 
-  /** The strings `from` to `to` of another list, without the last. */
+  /** Appends the strings of another list from `from` up to but excluding `to`. */
   take(list: ByteList, from: number, to: number): void {
     if (from >= to) return;
     const start = startOf(list, from);
@@ -120,11 +118,11 @@ export function openList(bytes: Buffer, ends: readonly number[]): OpenList {
   return { count: ends.length, bytes, ends };
 }
 
-/** The same list as it is kept; takes over the bytes, unless there is something larger behind them. */
+/** Converts an open list to the stored form. A large one keeps its Buffer, unless that is a part of a larger allocation. */
 export function closed(open: OpenList): ByteList {
   const { count, bytes, ends } = open;
   if (bytes.length + END_BYTES * count > STRING_BYTES_MAX)
-    // An array that grew by one at a time has room for half as many more.
+    // Copy `ends`: an array that grew item by item has up to half as much spare capacity.
     return { count, bytes: ownBytes(bytes), ends: ends.slice() };
   return joinLists([{ list: open, from: 0, to: count }]);
 }
@@ -141,18 +139,18 @@ function endsOf(list: ByteList, count: number): number[] {
   return ends;
 }
 
-/** All of it, one after the other; may be the list's own memory. */
+/** All strings concatenated; may be the list's own memory. */
 export function bytesOf(list: ByteList): Buffer {
   const content = contentOf(list);
   return typeof content === 'string' ? unpacked(content) : content;
 }
 
-/** The same, as the list has it. */
+/** Like `bytesOf`, but a JavaScript string is not converted to a Buffer. */
 export function contentOf(list: ByteList): string | Buffer {
   return typeof list.bytes === 'string' ? list.bytes.slice(baseOf(list)) : list.bytes;
 }
 
-/** The byte at a place in all strings one after the other; 0 behind the end. */
+/** The byte at an offset in the concatenated strings; 0 beyond the end. */
 export function byteAt(list: ByteList, place: number): number {
   const { bytes } = list;
   return (typeof bytes === 'string' ? bytes.charCodeAt(baseOf(list) + place) : bytes[place]!) | 0;
@@ -173,7 +171,7 @@ export function endOf({ bytes, ends }: ByteList, i: number): number {
   return (bytes as string).charCodeAt(at) | ((bytes as string).charCodeAt(at + 1) << 8);
 }
 
-/** Bytes of the strings `from` to `to`, without the last. */
+/** Total length of the strings from `from` up to but excluding `to`. */
 export function bytesBetween(list: ByteList, from: number, to: number): number {
   return startOf(list, to) - startOf(list, from);
 }
@@ -190,7 +188,7 @@ export function joinLists(slices: readonly ListSlice[]): ByteList {
   return draft.list();
 }
 
-/** The list with the strings of `added` in place of those from `from` to `to`, without the last. */
+/** The list with `added` in place of the strings from `from` up to but excluding `to`. */
 export function replacedIn(list: ByteList, from: number, to: number, added: readonly Uint8Array[]): ByteList {
   const { count } = list;
   let bytes = bytesBetween(list, 0, count) - bytesBetween(list, from, to);
@@ -219,7 +217,7 @@ export function compareAt(list: ByteList, i: number, key: Buffer): number {
     : compareBytes(bytes, start, end, key, 0, key.length);
 }
 
-/** Nearly always the length tells, or the last byte: what is numbered, or comes in order, begins alike. */
+/** Whether string `i` equals `value`. Checks the length and the last byte first: numbered or sorted values tend to begin alike. */
 export function isAt(list: ByteList, i: number, value: Buffer): boolean {
   const { bytes } = list;
   const { length } = value;
@@ -231,7 +229,7 @@ export function isAt(list: ByteList, i: number, value: Buffer): boolean {
   return last === value[length - 1] && compareAt(list, i, value) === 0;
 }
 
-/** The same for two strings of one list. */
+/** Like `compareAt`, for two strings of one list. */
 export function compareWithin(list: OpenList, i: number, j: number): number {
   const { bytes, ends } = list;
   return compareBytes(bytes, startOf(list, i), ends[i]!, bytes, startOf(list, j), ends[j]!);

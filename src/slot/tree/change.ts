@@ -21,8 +21,8 @@ const APPEND_BYTES_MAX = 64 * 1024;
 const NONE: readonly Uint8Array[] = [];
 
 /**
- * Replaces `removed` (0 or 1) entries at the path's end by those of `added`. Most changes leave the leaf a page like any other: then
- * it is written, and the counts above it; what is more is a splice, which would come to the same here.
+ * Replaces `removed` (0 or 1) entries at the path's end by those of `added`. Usually the leaf needs no split or join: then only it and the
+ * counts above it are written. Otherwise this calls `splice`, which would give the same result in the usual case, too.
  */
 export function replaceRow(
   pages: Pages,

@@ -11,7 +11,7 @@ import { PAGE_BYTES_TARGET, type Pages, readAhead, type TreeRoot, type TreeShape
 export abstract class CountedTree {
   protected readonly shape: TreeShape;
 
-  /** `width`: strings an entry. */
+  /** `width`: the number of strings in an entry. */
   protected constructor(
     protected readonly pages: Pages,
     public root: TreeRoot,
@@ -36,7 +36,7 @@ export abstract class CountedTree {
     readAhead(this.pages, this.root, Math.max(0, from), Math.min(to, this.count));
   }
 
-  /** Deletes a range of ranks, and answers how many entries it had. */
+  /** Deletes a range of ranks, and returns how many entries it had. */
   deleteRange(from: number, to: number): number {
     const before = this.count;
     this.root = removeRange(this.pages, this.shape, this.root, from, to);

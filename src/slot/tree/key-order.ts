@@ -1,12 +1,12 @@
 /**
  * Sorts many keys bytewise, much faster than a comparing sort does: by four bytes at a time, as numbers.
  *
- * Keys begin with a hash or a score (keys.ts), so four bytes part nearly all of them, and eight the rest.
+ * Keys begin with a hash or a score (keys.ts), so four bytes distinguish nearly all of them, and eight the rest.
  */
 
-/** A number's place in the order of its four bytes, and which key it is of, fit a double together: 32 and 21 bits. */
+/** Most keys for the numeric sort: four bytes of a key (32 bits) and its index (21 bits) must fit into one double. */
 const KEYS_MAX = 2 ** 21;
-/** Shorter runs of equal numbers are compared. */
+/** Up to this many keys are sorted by comparing them. */
 const COMPARED_MAX = 16;
 const PREFIX_BYTES_MAX = 8;
 
@@ -31,7 +31,7 @@ export function oneOfEach<Keyed extends { readonly key: Buffer }>(
   return each;
 }
 
-/** Nearly always the first bytes differ: a call out of JavaScript would cost more than they do. */
+/** Compares in JavaScript: the first bytes nearly always differ, and a native call would cost more. */
 function isSame(a: Buffer, b: Buffer): boolean {
   if (a.length !== b.length) return false;
   for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
@@ -47,7 +47,7 @@ export function orderOf(keys: readonly Buffer[]): number[] {
   );
 }
 
-/** All of `order` agree in the bytes before `offset`. */
+/** Sorts the indexes in `order`, whose keys all agree in the bytes before `offset`. */
 function sorted(keys: readonly Buffer[], order: number[], offset: number): number[] {
   if (order.length <= COMPARED_MAX || order.length > KEYS_MAX || offset >= PREFIX_BYTES_MAX) {
     return order.sort((a, b) => Buffer.compare(keys[a]!, keys[b]!) || a - b);

@@ -2,7 +2,7 @@
  * A tree of keys in bytewise order, each with a value: hash, set, sorted set, stream.
  *
  * It lives as long as one run: `root` is what the run's record must keep. Bytes given in are copied; those given out are never
- * changed. Ranks are from 0, ranges of ranks without their end; a range must not be read on after a change.
+ * changed. Ranks are from 0, ranges of ranks exclude their end; an iteration must not continue after a change.
  */
 import { invariant } from '../../assert.js';
 import { changeKeys, type KeyChange, valuesOf } from './batch.js';
@@ -45,7 +45,7 @@ export class OrderedTree extends CountedTree {
     return holdsAtEnd(path, key) ? valueAt(path) : undefined;
   }
 
-  /** Answers the value that the key had. */
+  /** Returns the key's previous value. */
   put(key: Buffer, value: Buffer): Buffer | undefined {
     const path = this.pathTo(key);
     const before = holdsAtEnd(path, key) ? valueAt(path) : undefined;
@@ -54,7 +54,7 @@ export class OrderedTree extends CountedTree {
     return before;
   }
 
-  /** Answers the value that the key had. */
+  /** Returns the key's previous value. */
   delete(key: Buffer): Buffer | undefined {
     const path = this.pathTo(key);
     if (!holdsAtEnd(path, key)) return undefined;
@@ -67,7 +67,7 @@ export class OrderedTree extends CountedTree {
     return valuesOf(this.pages, this.root, keys);
   }
 
-  /** Changes many keys in one pass. `changes` are in the order of their keys, each key once. Answers the former values. */
+  /** Changes many keys in one pass. `changes` are in the order of their keys, each key once. Returns the former values. */
   change(changes: readonly KeyChange[]): readonly (Buffer | undefined)[] {
     const { root, before } = changeKeys(this.pages, this.shape, this.root, changes);
     this.root = root;
@@ -84,7 +84,7 @@ export class OrderedTree extends CountedTree {
     return entryAt(leafOf(path).strings, path.at(-1)!.row);
   }
 
-  /** Keys at or above `low` and below `high`. */
+  /** The number of keys at or above `low` and below `high`. */
   countBetween(low: Buffer, high: Buffer): number {
     const [from, to] = this.ranks([low, high]) as [KeyRank, KeyRank];
     return Math.max(0, to.rank - from.rank);

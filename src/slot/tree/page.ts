@@ -9,8 +9,8 @@
  *   varint length of each string | the strings
  *   kind: 0 leaf of values, 1 leaf of keys and values, 2 inner, 3 inner with separators
  *
- * Checked when read: lengths, page numbers, counts, and the order of keys and separators. Whether a page is the one that its
- * parent means is the engine's checksum's and the tree's to know.
+ * Checked when read: lengths, page numbers, counts, and the order of keys and separators. Whether it is the
+ * page that its parent refers to is left to the engine's checksum and the tree's checks.
  */
 import { ByteReader, ByteWriter, FormatError } from '../../bytes.js';
 import {
@@ -51,7 +51,7 @@ export interface InnerPage {
   readonly separators: ByteList | undefined;
 }
 
-/** The rows `from` to `to` of a page, without the last. */
+/** The rows of a page from `from` up to but excluding `to`. */
 export interface RowSlice {
   readonly page: TreePage;
   readonly from: number;
@@ -161,7 +161,7 @@ export function separatorIsAbove(page: InnerPage, row: number, key: Buffer): boo
   return compareAt(page.separators!, row, key) > 0;
 }
 
-/** The shortest string that is above `below` and not above `above`: a beginning of `above`. */
+/** The shortest string that is above `below` and not above `above`: a prefix of `above`. */
 export function separatorOf(below: Buffer, above: Buffer): Buffer {
   let common = 0;
   while (common < below.length && below[common] === above[common]) common++;
@@ -238,7 +238,7 @@ function stringsOf(page: TreePage): ByteList | undefined {
   return page.kind === 'leaf' ? page.strings : page.separators;
 }
 
-/** A length takes a byte at least, so that a count from a damaged source costs nothing. */
+/** Each length takes at least a byte of input, so a huge count from a damaged source fails before much is allocated. */
 function readStrings(input: ByteReader, count: number): OpenList {
   const ends: number[] = [];
   let end = 0;

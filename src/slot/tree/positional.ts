@@ -2,7 +2,7 @@
  * A tree of values by rank: a list.
  *
  * It lives as long as one run: `root` is what the run's record must keep. Bytes given in are copied; those given out are never
- * changed. Ranks are from 0, ranges of ranks without their end; a range must not be read on after a change.
+ * changed. Ranks are from 0, ranges of ranks exclude their end; an iteration must not continue after a change.
  */
 import { invariant } from '../../assert.js';
 import { stringAt } from './byte-list.js';
@@ -28,7 +28,7 @@ export class PositionalTree extends CountedTree {
     this.root = insertAtRank(this.pages, this.shape, this.root, rank, values);
   }
 
-  /** Replaces a value, and answers the former one; changes nothing when there is none. */
+  /** Replaces a value, and returns the former one; changes nothing when there is none. */
   setAt(rank: number, value: Buffer): Buffer | undefined {
     const path = this.pathTo(rank);
     if (path === undefined) return undefined;
@@ -38,7 +38,7 @@ export class PositionalTree extends CountedTree {
     return before;
   }
 
-  /** Removes a value, and answers it. */
+  /** Removes a value, and returns it. */
   removeAt(rank: number): Buffer | undefined {
     const path = this.pathTo(rank);
     if (path === undefined) return undefined;

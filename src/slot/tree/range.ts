@@ -1,7 +1,7 @@
 /**
  * Reads a range of ranks, leaf by leaf, either way.
  *
- * Pages are read when the reader gets to them, and named ahead in windows that grow: a reader that stops early has loaded little,
+ * Pages are read when the reader gets to them, and prefetched in windows that grow: a reader that stops early has loaded little,
  * one that goes on repeats its run a few times only. A caller that needs all of them calls `readAhead` first, which costs
  * no more than the inner pages each time.
  */
@@ -10,12 +10,12 @@ import { type ByteList, isAt, opened } from './byte-list.js';
 import { type InnerPage, type LeafPage, rowsOf } from './page.js';
 import { aimAtRank, descend, type Pages, prefetchAll, type TreeRoot } from './tree.js';
 
-/** The first window, in pages. */
+/** The first prefetch window, in pages. */
 const READ_AHEAD_PAGES_MIN = 4;
-/** The last window: a reader that may stop at any time should not have loaded much more than it has read. */
+/** The largest window: a reader that may stop at any time should not have loaded much more than it has read. */
 const WINDOW_PAGES_MAX = 256;
 
-/** A reader that has come this far is assumed to read all of them. */
+/** A reader that has read this many entries is assumed to read the whole range, which is then announced (`Pages.willRead`). */
 const BEGUN_ENTRIES = 4096;
 
 /** Up to this many rows are taken out of a leaf one by one; for more it is opened whole, which costs as much as a dozen. */
@@ -23,23 +23,23 @@ const FEW_ROWS = 16;
 
 export type Direction = 1 | -1;
 
-/** Rows of one leaf, `from` to `to` without the last; to be read downwards where the direction is -1. */
+/** Rows of one leaf, from `from` up to but excluding `to`; read downwards if the direction is -1. */
 interface LeafRows {
   readonly leaf: LeafPage;
   readonly from: number;
   readonly to: number;
 }
 
-/** An inner page on the way, and how far its children were named. */
+/** An inner page on the path, and how far its children were prefetched. */
 interface Level {
   readonly page: InnerPage;
   row: number;
-  /** The first child in the direction that was not named. */
+  /** The first child, in the direction of reading, that was not prefetched. */
   ahead: number;
 }
 
 /**
- * The entries of the ranks `from` to `to` without the last, upwards or downwards, as `entryAt` takes them from a leaf. Lazy: a page is
+ * The entries of the ranks from `from` up to but excluding `to`, upwards or downwards, as `entryAt` takes them from a leaf. Lazy: a page is
  * read when the reader gets there; so the tree must not have changed meanwhile.
  */
 export function* entriesOf<T>(
@@ -62,7 +62,7 @@ export function* entriesOf<T>(
   }
 }
 
-/** The ranks of the values that are these bytes, in the same way; the others cost a comparison each, and no memory. */
+/** Like `entriesOf`, but yields the ranks of the values that equal `value`. Other values cost a comparison each, and no allocation. */
 export function* ranksOf(
   pages: Pages,
   tree: { readonly root: TreeRoot },
@@ -117,7 +117,7 @@ function* leavesOf(
   }
 }
 
-/** The leaf after the one that `levels` lead to, which they lead to from then on. There is one: entries are left. */
+/** Advances `levels` to the next leaf, and returns it. The caller ensures that there is one. */
 function nextLeaf(
   pages: Pages,
   levels: Level[],
@@ -139,7 +139,7 @@ function nextLeaf(
   }
 }
 
-/** Names the next children, as far as entries are wanted. */
+/** Prefetches the next children, up to the window's size or the entries that are left to read. */
 function nameAhead(
   pages: Pages,
   level: Level,

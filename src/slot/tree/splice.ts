@@ -1,22 +1,22 @@
 /**
- * The general way a tree changes: the entries between two places are replaced by others (none, one, many). What is plain is done
- * without it (change.ts); many keys at once (batch.ts) come here for the pages that got small.
+ * The general way a tree changes: the entries between two places are replaced by others (none, one, many). Simple changes bypass it
+ * (change.ts); changes of many keys (batch.ts) use it only to join pages that got small.
  *
- * From the leaves up, each level makes one content of what is kept left of the change, what the level below came to, and what is
- * kept right of it; cuts it into pages (cut.ts); and hands the level above what those pages are. So insertion, removal and
+ * From the leaves up, each level builds one *content*, a page of any size: the rows kept left of the change, the result of the level below,
+ * and the rows kept right of it. It cuts the content into pages (cut.ts), and passes these to the level above. So insertion, removal, and
  * the removal of a long range, whose two ends meet in one content, are the same few lines.
  *
- * - A content that shrank below a third of a page takes in a neighbour: one with which it fits in a page, or else one with which it
- *   is cut in halves. Only children of one parent are neighbours.
- * - Where a leaf is cut around an entry that fills most of a page, the small pieces at its ends join the neighbours, if they fit:
- *   what comes next to such an entry time and again would else make a page each time.
- * - What comes at either end of the tree fills its pages to the brim, also when it comes one by one. So the last page of a level
- *   may be small while it grows; only a content that shrank is in need of company.
- * - A page whose content did not change is not written, and keeps its number. Where a page comes to what it was, the rest of
- *   the way up is left alone.
- * - A content may be left alone below a parent that itself joins its neighbour: only then it has company. So what was stranded in
- *   that way is visited once more, from the new root.
- * - Everything that will be read is named ahead: the neighbours of all levels that may need them, in one prefetch.
+ * - A content that shrank below a third of a page is joined with a neighbour: one with which it fits in a page, or else one with which
+ *   it is cut in halves. Only children of one parent are neighbours.
+ * - If a leaf is cut around an entry that fills most of a page, the small pieces at its ends join the neighbours where they fit.
+ *   Otherwise repeated inserts next to such an entry would make a page each.
+ * - Entries added at either end of the tree fill their pages completely, even one by one. So the last page of a level may be small while
+ *   it grows; only a content that shrank is joined.
+ * - A page whose content did not change is not written, and keeps its number. Once a page comes out unchanged, the levels above it are
+ *   left alone.
+ * - An underfull content may have no neighbour until its parent is joined with another page. Such a *stranded* content is visited once
+ *   more, from the new root.
+ * - All neighbours that may be needed, on all levels, are loaded in one prefetch.
  */
 import { type ByteList, listOf, NO_BYTES } from './byte-list.js';
 import { cutsOf, type Filling, fits, isSlim, soleRows } from './cut.js';
@@ -73,11 +73,11 @@ export function splice(
   return stranded === undefined ? top : joinNeighbours(pages, shape, top, aimAtRank(stranded));
 }
 
-/** Changes nothing but that pages on this way down that are too small join others. */
+/** Joins the underfull pages on one path with their neighbours. No entry changes. */
 export function joinNeighbours(pages: Pages, shape: TreeShape, root: TreeRoot, aim: Aim): TreeRoot {
   let top = root;
   let next: Aim | undefined = aim;
-  // One level finds company with each visit.
+  // Each pass deals with one stranded level, so the height of the tree bounds the passes.
   for (let left = root.height; left > 0 && next !== undefined && top.height > 0; left--) {
     const path = descend(pages, top, [next])[0]!;
     const visit = new Splice(pages, shape, top, path, path, true);
@@ -94,12 +94,12 @@ interface Neighbour extends Replaced, Draft {}
 
 class Splice {
   private readonly writer: PageWriter;
-  /** The children of the level above that the content stands for, first and last. */
+  /** The first and last row of the parent level that the content replaces. */
   private firstRow = 0;
   private lastRow = 0;
-  /** The rank of the first entry of a content that is in need of company and has no neighbour. */
+  /** The rank of the first entry of an underfull content that could not be joined with a neighbour. */
   private lonely: number | undefined;
-  /** The same, once its parent has joined another page. */
+  /** `lonely`, set once a page above that content was joined with another, so that it may have neighbours now. */
   stranded: number | undefined;
 
   constructor(
@@ -108,7 +108,7 @@ class Splice {
     private readonly root: TreeRoot,
     private readonly left: Path,
     private readonly right: Path,
-    /** Nothing changes but that underfull pages find company. */
+    /** True if this splice only joins underfull pages, and changes no entry. */
     private readonly visits = false,
   ) {
     this.writer = new PageWriter(pages, shape, root);
@@ -167,7 +167,7 @@ class Splice {
     ]);
   }
 
-  /** Makes a level's content pages, with its neighbours where it needs company. */
+  /** Stores a level's content as pages, after joining it with neighbours if it is underfull. */
   private settle(depth: number, draft: Draft): Child[] {
     this.firstRow = this.left[depth - 1]!.row;
     this.lastRow = this.right[depth - 1]!.row;
@@ -249,7 +249,7 @@ class Splice {
     if (side === 'left') this.firstRow--;
     else this.lastRow++;
     const [first, second] = side === 'left' ? [other, draft] : [draft, other];
-    // As it is where nothing joins it: it may be large, and then is not to be written either.
+    // An empty content takes the neighbour's page as it is: that page may be large, and must not be rewritten.
     const page =
       rowsOf(draft.page) === 0 ? other.page : joinRows(draft.page, [wholeOf(first), wholeOf(second)]);
     return { page, separator: first.separator };
@@ -270,7 +270,7 @@ class Splice {
     return isAtStart(this.left, depth) ? 'last' : 'even';
   }
 
-  /** Loads all neighbours that may be read: of the levels above the leaves, where they may be left with too few rows. */
+  /** Prefetches all neighbours that may be read: those of the leaf, and of each inner page that may become underfull. */
   private nameNeighbours({ page }: Draft): void {
     const depthOfLeaf = this.leafDepth;
     if (depthOfLeaf === 0) return;
@@ -288,7 +288,7 @@ class Splice {
     if (there.length > 0) prefetchAll(this.pages, there);
   }
 
-  /** Judged by the rows that are kept whatever happens below: the child taken, and its neighbours, may all go. */
+  /** Whether the inner page may become underfull, assuming that the child on the path and both its neighbours go. */
   private maySlim(depth: number): boolean {
     const left = this.left[depth]!;
     const right = this.right[depth]!;
@@ -303,7 +303,7 @@ class Splice {
     return this.left[depth]!.number !== this.right[depth]!.number;
   }
 
-  /** What lies wholly between the two paths. */
+  /** Frees the pages that lie wholly between the two paths. */
   private freeBetween(): void {
     if (!this.isParted(this.leafDepth)) return;
     for (let depth = 0; depth < this.leafDepth; depth++) {

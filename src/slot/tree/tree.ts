@@ -1,5 +1,5 @@
 /**
- * The counted B+tree that large collections live in: what it stands on, and how it is walked.
+ * The counted B+tree that large collections live in: its interfaces, and how it is walked.
  *
  *   ordered (ordered.ts)        hash: field -> value; set: member -> nothing; sorted set: member -> score, and
  *                                    score and member -> nothing; stream: id -> fields
@@ -10,7 +10,7 @@
  *
  * Invariants, checked by test/slot/tree-check.ts:
  * - all leaves are at one depth; no page is empty; the root of two levels or more has at least two children
- * - rows' counts and separators tell the truth of what is below
+ * - rows' counts and separators match what is below
  * - a page holds at most `pageBytesTarget`, or one entry that is larger by itself, or three children or fewer
  * - where entries are small, a page is a third full at least; at the tree's two edges it need not be, because it fills up there
  *
@@ -18,8 +18,8 @@
  * without it. A chain of pages would save nothing: all of it would be read, and written, whenever one of its pages is.
  *
  * What memory lacks makes `Pages.read` throw; nothing here catches it. The run is dropped with all it wrote, the page is loaded,
- * and the run begins anew. Reading goes level by level, and names pages ahead where it knows them (`prefetch`), so that an
- * operation on a wholly cold tree is run at most depth + 2 times, and once more a group of pages where it reads or frees many.
+ * and the run begins anew. Reading goes level by level, and loads known pages ahead (`prefetch`), so that an
+ * operation on a wholly cold tree is run at most depth + 2 times, and once more for each group of pages where it reads or frees many.
  */
 import { invariant } from '../../assert.js';
 import {
@@ -62,16 +62,16 @@ export interface TreeRoot {
 
 export interface TreeShape {
   readonly pageBytesTarget: number;
-  /** Strings an entry: 1 a value, 2 a key and a value. */
+  /** Strings in an entry: 1 for a value, 2 for a key and a value. */
   readonly width: 1 | 2;
 }
 
 export const EMPTY_ROOT: TreeRoot = { page: 0, height: 0, count: 0, nextPage: 1 };
 export const PAGE_BYTES_TARGET = 1024;
-/** Pages named in one prefetch, at most: what a run that reads all of a tree holds more each time it begins again. */
+/** Most pages in one prefetch: a run that reads a whole tree holds up to this many more at each restart. */
 export const READ_AHEAD_PAGES_MAX = 16_384;
 
-/** One level of a way down. In a leaf, `row` is where an entry is or would be; in an inner page, the child taken. */
+/** One level of a path. In a leaf, `row` is where an entry is or would be; in an inner page, the child taken. */
 export interface Step {
   readonly number: PageNumber;
   readonly page: TreePage;
@@ -84,7 +84,7 @@ export type Path = readonly Step[];
 /** Chooses the row of each page on the way down, root first. */
 export type Aim = (page: TreePage) => number;
 
-/** To the entry of this rank; past the last leaf's rows where it is the count. */
+/** Aims at the entry of this rank; if the rank is the count, just past the last entry. */
 export function aimAtRank(rank: number): Aim {
   let left = rank;
   return (page) => {
@@ -95,7 +95,7 @@ export function aimAtRank(rank: number): Aim {
   };
 }
 
-/** To the first entry at or above the key, or past the end of the leaf where the key belongs. */
+/** Aims at the first entry at or above the key, or past the end of the leaf where the key belongs. */
 export function aimAtKey(key: Buffer): Aim {
   return (page) => (page.kind === 'leaf' ? rowOfKey(page, key) : childOfKey(page, key));
 }
@@ -113,7 +113,7 @@ export function pathTo(pages: Pages, root: TreeRoot, aim: Aim): Step[] {
   return path;
 }
 
-/** Goes down several ways at once, so that a level costs one load, however many of its pages are wanted. */
+/** Descends several paths at once, so that a level costs one load, however many of its pages are needed. */
 export function descend(pages: Pages, root: TreeRoot, aims: readonly Aim[]): Step[][] {
   const paths: Step[][] = aims.map(() => []);
   const numbers = aims.map(() => root.page);
@@ -137,13 +137,13 @@ export function leafOf(path: Path): LeafPage {
   return path.at(-1)!.page as LeafPage;
 }
 
-/** Whether the way leads along the tree's first pages, down to this depth, and to the first row. */
+/** Whether the path takes the first row of every page down to this depth. */
 export function isAtStart(path: Path, depth: number): boolean {
   for (let at = 0; at <= depth; at++) if (path[at]!.row > 0) return false;
   return true;
 }
 
-/** The same for the last pages; in a leaf, behind the last row. */
+/** Whether the path takes the last child of every page down to this depth and, in a leaf, is past the last row. */
 export function isAtEnd(path: Path, depth: number): boolean {
   for (let at = 0; at <= depth; at++) {
     const { page, row } = path[at]!;
@@ -159,10 +159,10 @@ export function rankOf(path: Path): number {
   return rank;
 }
 
-/** Loads all pages of the ranks `from` to `to`, level by level: for those who will read them all. */
+/** Loads all pages of the ranks `from` to `to`, level by level, for a run that will read them all. */
 export function readAhead(pages: Pages, root: TreeRoot, from: number, to: number): void {
   if (from >= to) return;
-  // Ranks below a page count from `start`, which is before `from` in the level's first page only.
+  // The rank of the first entry below the level's first page; it may be less than `from`.
   let start = 0;
   let level = [root.page];
   for (let depth = 1; depth < root.height; depth++) {
@@ -213,7 +213,7 @@ export function freeAll(pages: Pages, tops: readonly PageNumber[], height: numbe
   for (const number of level) pages.free(number);
 }
 
-/** Names the pages in groups: each is in memory when the next is asked for. */
+/** Prefetches the pages in groups: each group is in memory before the next is asked for. */
 export function prefetchAll(pages: Pages, numbers: readonly PageNumber[]): void {
   if (pages.prefetch === undefined) return;
   if (numbers.length <= READ_AHEAD_PAGES_MAX) return pages.prefetch(numbers);

@@ -1,8 +1,8 @@
 /**
- * Contents become pages: cut, numbered, written; and the levels above them, up to the root.
+ * Turns contents (splice.ts) into pages: cuts, numbers and writes them, and builds the levels above them up to the root.
  *
- * A page whose content did not change is not written and keeps its number; changed ones take over the numbers of those that they
- * replace, and only then new ones. What is left over is freed.
+ * A page whose content did not change is not written and keeps its number. Changed pages reuse the numbers of those that they replace
+ * before new ones are allocated. Numbers that are left over are freed.
  */
 import { listOf, NO_BYTES, stringAt } from './byte-list.js';
 import { cutsOf, type Filling } from './cut.js';
@@ -26,7 +26,7 @@ export interface Child {
   readonly separator: Buffer;
 }
 
-/** A content of one level on its way to become pages. */
+/** One level's content, before it is cut into pages. */
 export interface Draft {
   readonly page: TreePage;
   /** Its bound in the parent. */
@@ -50,7 +50,7 @@ export class PageWriter {
     this.nextPage = root.nextPage;
   }
 
-  /** Makes pages of a content, and frees those of the replaced that it has no use for. */
+  /** Stores a content as pages, and frees the replaced pages whose numbers it doesn't reuse. */
   store(draft: Draft, replaced: readonly Replaced[], filling: Filling): Child[] {
     const drafts = this.cut(draft, filling);
     const spare = [...replaced];
@@ -86,12 +86,12 @@ export class PageWriter {
     return number;
   }
 
-  /** The root where nothing changed that it knows of, though new pages may have come below. */
+  /** The root for a change that left the root page as it was: only `nextPage` may have grown. */
   sameTop(root: TreeRoot): TreeRoot {
     return this.nextPage === root.nextPage ? root : { ...root, nextPage: this.nextPage };
   }
 
-  /** The top: as many levels as its content needs, and no more. */
+  /** Stores the top level's content, adding or removing levels as needed, and returns the new root. */
   crown(draft: Draft, replaced: readonly Replaced[], filling: Filling, height: number): TreeRoot {
     const count = countOf(draft.page);
     if (count === 0) {
@@ -110,7 +110,7 @@ export class PageWriter {
     return { page: children[0]!.number, height: levels, count, nextPage: this.nextPage };
   }
 
-  /** The root is the first page from `top` down that is worth its level. */
+  /** Frees pages with a single child from `top` down; the first other page becomes the root. */
   private lowered(top: PageNumber, height: number, count: number): TreeRoot {
     let number = top;
     let levels = height;
@@ -124,7 +124,7 @@ export class PageWriter {
     return { page: number, height: levels, count, nextPage: this.nextPage };
   }
 
-  /** A page of these, whose first bound is its own. */
+  /** An inner page of these children. The first separator is left empty, since the parent holds that bound. */
   innerOf(children: readonly Child[]): InnerPage {
     return {
       kind: 'inner',
