@@ -109,6 +109,20 @@ const BANNED: readonly (readonly [name: RegExp, instead: string])[] = [
   [/\bcrypto\b/, 'Random'],
 ];
 
+/** Calls that are given a spread list whose length is a constant of the program. */
+const SHORT_SPREADS: readonly string[] = [
+  'cli/machine.ts: entrance.screen',
+  'commands/filters/digests.ts: meanBetween',
+  'commands/key-specs.ts: keysBetween',
+  'node/routing/range-walk.ts: words',
+  'pm/board/data.ts: client.ask',
+  'pm/planning.ts: this.env.log.info',
+  'scripting/vm/wasm-code.ts: Uint8Array.of',
+  'storage/binlog/replica-log.ts: this.sorted.splice',
+  'transfer/client.ts: this.ask',
+  'transfer/source.ts: this.call',
+];
+
 /** A file is as long as its idea: this only finds those that hold several. */
 const LINES_MAX = 600;
 const FUNCTION_LINES_MAX = 60;
@@ -226,6 +240,12 @@ test('files and functions stay short enough to be read', () => {
   assert.deepEqual([...long, ...sources.flatMap(longFunctions)], []);
 });
 
+test('no list is spread into the arguments of a call: a long one overflows the stack (src/lists.ts)', () => {
+  const probe = 'const a = Math.max(0, ...sizes(of([...keys])));\nlist.push([...keys], { ...one });';
+  assert.deepEqual(spreadInto({ path: 'probe.ts', text: probe }), ['probe.ts: Math.max']);
+  assert.deepEqual([...new Set(sources.flatMap(spreadInto))], SHORT_SPREADS);
+});
+
 test('no file that nobody imports', () => {
   const imported = new Set(sources.flatMap((source) => importsOf(source).map(({ target }) => target)));
   const dead = sources
@@ -338,6 +358,19 @@ function bannedNames({ path, text }: Source): string[] {
 function codeOf(text: string): string {
   const blank = (part: string): string => part.replace(/[^\n]/g, ' ');
   return text.replace(/\/\*[\s\S]*?\*\/|\/\/[^\n]*|'(?:\\.|[^'\\\n])*'|"(?:\\.|[^"\\\n])*"/g, blank);
+}
+
+/** The functions that are called with a spread list. A rest parameter looks alike, but has a type behind it. */
+function spreadInto({ path, text }: Source): string[] {
+  const open: string[] = [];
+  const found: string[] = [];
+  for (const [token] of codeOf(text).matchAll(/[\w.]*\w\(|[([{}\])]|\.\.\.(?! |\w+: |\[.*\]: )/g)) {
+    if (token.startsWith('...') && open.at(-1)?.endsWith('('))
+      found.push(`${path}: ${open.at(-1)!.slice(0, -1)}`);
+    if (/[([{]$/.test(token)) open.push(token.replace(/^\.+/, ''));
+    else if (token !== '...') open.pop();
+  }
+  return found;
 }
 
 /** The formatter puts a function's closing brace where its first line begins. */

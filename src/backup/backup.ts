@@ -8,9 +8,11 @@
  * read to its end once more. What a unit over several slots did in one of them by the first end, it had decided in its home before, so the
  * second reading has that (cut.ts).
  */
+
 import { userTables } from '../cluster/manager-table.js';
 import type { GroupInfo, Topology } from '../cluster/topology.js';
 import { type Env, pause } from '../env.js';
+import { maxOf, minOf } from '../lists.js';
 import { NotReadable } from '../rpc/backup-service.js';
 import type { ClusterSource } from './cluster-source.js';
 import {
@@ -128,7 +130,7 @@ class BackupRun {
     this.slots = groups.length;
     const begun = await this.each(groups, (group) => this.begin(group, known.get(group.groupId)));
     const settled = await this.each(groups, (group, at) => this.readOn(group, begun[at]!.slot));
-    const usableFromMs = Math.max(...settled.map(({ nowMs }) => nowMs));
+    const usableFromMs = maxOf(settled.map(({ nowMs }) => nowMs));
     const ended = await this.each(groups, async (group, at) => {
       const { slot } = await this.readOn(group, settled[at]!.slot);
       const settledIndex = lastOf(settled[at]!.slot);
@@ -144,7 +146,7 @@ class BackupRun {
     const after = only(await source.topology(), tables);
     if (isChanging(after) || slotsOf(after) !== slotsOf(topology)) return undefined;
     await this.packs.finish();
-    const throughMs = Math.min(...settled.map((one) => one.throughMs));
+    const throughMs = minOf(settled.map((one) => one.throughMs));
     const manifest: Manifest = { format: 1, throughMs, topology, slots: ended };
     await writeManifest(store, manifest);
     return { throughMs, ...this.progress };

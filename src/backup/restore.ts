@@ -5,10 +5,12 @@
  * The node finds its slots with states and logs, elects itself, applies what is behind the states, and finishes what units over several slots
  * had decided. So nothing here needs to know what commands do.
  */
+
 import { join } from 'node:path';
 import { u32 } from '../bytes.js';
 import type { GroupInfo, Topology } from '../cluster/topology.js';
 import type { Env } from '../env.js';
+import { pushAll } from '../lists.js';
 import { descriptorOf } from '../node/replicas/births.js';
 import { IDENTITY_FILE, identityRow, TOPOLOGY_FILE } from '../node/world/data-folder.js';
 import { writeJson } from '../node/world/json-files.js';
@@ -123,7 +125,7 @@ async function cutOf(
       const timeMs = timeOf(data);
       if (toMs !== undefined && timeMs <= toMs) last = Math.max(last, index);
       if (Math.abs(timeMs - aroundMs) <= CLOCKS_MS || index > last)
-        steps.push(...unitSteps(groupId, index, data));
+        pushAll(steps, unitSteps(groupId, index, data));
       if (toMs !== undefined && timeMs > toMs + CLOCKS_MS) break;
     }
     cut.set(groupId, last);

@@ -1,10 +1,12 @@
 /**
  * How commands reach PM: its address, the token, and one client for the length of a command.
  */
+
 import type { Command } from 'commander';
 import { z } from 'zod';
 import { collect, environmentName, loadConfig } from '../config.js';
 import { pause, silentLog } from '../env.js';
+import { maxOf } from '../lists.js';
 import { AdminClient, AdminError } from '../rpc/admin-client.js';
 import type { AdminCluster } from '../rpc/admin-wire.js';
 import { type Security, securityOf } from '../rpc/credentials.js';
@@ -86,7 +88,10 @@ export function textTable(
   rows: readonly (readonly (string | number)[])[],
 ): string {
   const widths = header.map((title, column) =>
-    Math.max(title.length, ...rows.map((row) => String(row[column] ?? '').length)),
+    maxOf(
+      rows.map((row) => String(row[column] ?? '').length),
+      title.length,
+    ),
   );
   const line = (cells: readonly (string | number)[]): string =>
     cells

@@ -2,8 +2,10 @@
  * `talus doctor`: looks for what goes wrong most, from where it is run: ports that can't be reached, nodes that refuse clients and why,
  * clocks that are off, disks that are nearly full. Exit code 1 where something has to be done.
  */
+
 import type { Command } from 'commander';
 import { silentLog } from '../env.js';
+import { pushAll } from '../lists.js';
 import type { AdminCluster, AdminNode } from '../rpc/admin-wire.js';
 import { systemEnv } from '../system-env.js';
 import { addClientOptions, settledCluster, withAdmin } from './client.js';
@@ -26,7 +28,7 @@ async function examine(options: Readonly<Record<string, unknown>>): Promise<void
   for (let at = 0; at < cluster.nodes.length; at += ASKED_MAX) {
     const nodes = cluster.nodes.slice(at, at + ASKED_MAX);
     const asked = nodes.map((node) => examineNode(node, cluster));
-    findings.push(...(await Promise.all(asked)).flat());
+    pushAll(findings, (await Promise.all(asked)).flat());
   }
   const text = options.json
     ? JSON.stringify(findings)

@@ -30,14 +30,14 @@ export class Digest {
   }
 
   /** In this order. */
-  chain(...words: readonly Buffer[]): this {
+  chain(words: readonly Buffer[]): this {
     for (const word of words) this.sha1(this.add(word).bytes).copy(this.bytes);
     return this;
   }
 
   /** What belongs together, and stands in no order among others. */
   addTogether(...words: readonly Buffer[]): void {
-    this.add(new Digest(this.sha1).chain(...words).bytes);
+    this.add(new Digest(this.sha1).chain(words).bytes);
   }
 
   /** A value as DUMP gives it. */
@@ -45,7 +45,7 @@ export class Digest {
     const { value, isValkeys } = openPayload(dump)!;
     const next = readValue(new Input(value), isValkeys);
     let part = next();
-    if (part !== undefined) this.chain(numberOf(TYPES[part.kind]));
+    if (part !== undefined) this.chain([numberOf(TYPES[part.kind])]);
     for (; part !== undefined; part = next()) this.addPart(part);
     return expires ? this.add(Buffer.from('!!expire!!')) : this;
   }
@@ -56,9 +56,9 @@ export class Digest {
         // Redis' own modules tell it nothing of their values.
         return;
       case 'string':
-        return void this.chain(part.bytes);
+        return void this.chain([part.bytes]);
       case 'list':
-        return void this.chain(...part.elements);
+        return void this.chain(part.elements);
       case 'set':
         return part.elements.forEach((element) => void this.add(element));
       case 'hash':
@@ -70,7 +70,7 @@ export class Digest {
       case 'stream':
         for (const { id, words } of part.entries) {
           const [ms, sequence] = [id >> SEQUENCE_BITS, BigInt.asUintN(Number(SEQUENCE_BITS), id)];
-          this.chain(Buffer.from(`${ms}.${sequence}`), ...words);
+          this.chain([Buffer.from(`${ms}.${sequence}`), ...words]);
         }
     }
   }

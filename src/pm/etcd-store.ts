@@ -13,8 +13,10 @@
  * etcd3 repeats a call whose answer got lost. A repeated transaction then conflicts with its first self, so `conflict`
  * does not prove that nothing happened; the catalog marks its commits and reads back (catalog.ts).
  */
+
 import { Etcd3 } from 'etcd3';
 import type { Env } from '../env.js';
+import { pushAll } from '../lists.js';
 import { EtcdCampaign } from './etcd-campaign.js';
 import { clientOptions, type EtcdStoreOptions, guarded } from './etcd-client.js';
 import { EtcdWatch } from './etcd-watch.js';
@@ -65,7 +67,10 @@ export class EtcdStore implements MetadataStore {
       const range = { key, range_end: end, limit: PAGE_RECORDS, ...(revision !== undefined && { revision }) };
       const answer = await this.ask(() => this.client.kv.range(range));
       revision ??= answer.header.revision;
-      records.push(...answer.kvs.map((kv) => this.record(kv)));
+      pushAll(
+        records,
+        answer.kvs.map((kv) => this.record(kv)),
+      );
       const last = answer.kvs.at(-1);
       if (!answer.more || last === undefined) return { revision: Number(revision), records };
       key = Buffer.concat([last.key, Buffer.alloc(1)]);

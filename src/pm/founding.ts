@@ -2,8 +2,10 @@
  * What the metadata begins with where nodes carry the manager and its slot is empty: the topology of the node that leads it. That is the one with
  * which the cluster was founded (node/disk/founding.ts), or its metadata is founded anew (recover.ts). Pure.
  */
+
 import { FEATURE_LEVEL } from '../cluster/features.js';
 import type { Topology } from '../cluster/topology.js';
+import { maxOf } from '../lists.js';
 import { emptyState, type State } from './model.js';
 import { recovered } from './recovery.js';
 
@@ -21,7 +23,7 @@ export function foundingState(topology: Topology, founder: Founder): State {
   const { registrationKey, commitId, nowMs } = founder;
   const { clusterId, epoch, nodes, tables } = topology;
   if (epoch !== FIRST_EPOCH) return recovered(topology, commitId, nowMs);
-  const next = (ids: readonly number[]): number => Math.max(0, ...ids) + 1;
+  const next = (ids: readonly number[]): number => maxOf(ids, 0) + 1;
   const empty = emptyState(clusterId);
   return {
     ...empty,

@@ -2,7 +2,9 @@
  * How many commands a second each slot runs at least, minute after minute: its lowest rate in any of the last spans. A burst that is over says
  * nothing about the next minutes. Pure.
  */
+
 import type { Activity } from '../cluster/activity.js';
+import { minOf } from '../lists.js';
 
 const SPAN_MS = 60_000;
 /** Consecutive spans in which a load must be seen. */
@@ -29,7 +31,7 @@ export class LastingLoads {
   /** Commands a second. */
   of(groupId: number, nowMs: number): number {
     this.turnTo(nowMs);
-    const least = Math.min(...this.spans.slice(1).map((span) => span.get(groupId) ?? 0));
+    const least = minOf(this.spans.slice(1).map((span) => span.get(groupId) ?? 0));
     return (least * 1000) / this.spanMs;
   }
 

@@ -5,10 +5,12 @@
  * Raft's own measure; its node acts when it gets the topology (node/replicas/survivors.ts). The lost copies no longer count. Those that are
  * alive stay desired, under new incarnations, and the slot gets further copies as machines join (copy-growth.ts).
  */
+
 import { invariant } from '../assert.js';
 import { FIRST_LEVEL, RECOVERY_LEVEL } from '../cluster/features.js';
 import { desiredNodeIds, hasMember } from '../cluster/group-members.js';
 import type { GroupInfo, GroupMember } from '../cluster/topology.js';
+import { maxOf } from '../lists.js';
 import { PmError } from './errors.js';
 import { type Change, type State, tableNamed } from './model.js';
 import { type CopiesView, type Copy, copiesLeft, everyMember, quorumOf } from './quorum.js';
@@ -98,7 +100,10 @@ function refuseOlderNodes(state: State, view: CopiesView): void {
 function lossText(survivor: Copy, state: State, group: GroupInfo, view: CopiesView): string {
   const { lastIndex } = survivor.report;
   const reports = state.nodes.map(({ nodeId }) => view.replicaOf(nodeId, group.groupId));
-  const committed = Math.max(0, ...reports.map((report) => report?.commitIndex ?? 0));
+  const committed = maxOf(
+    reports.map((report) => report?.commitIndex ?? 0),
+    0,
+  );
   if (committed > lastIndex)
     return `at least ${committed - lastIndex} log entries of acknowledged writes are lost with the others`;
   return 'writes that were acknowledged in the last second before the loss may be lost with the others';

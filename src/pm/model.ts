@@ -8,6 +8,7 @@
  *   - A table's records hold its groups, with initial voters and desired members; they are written before any node hears of them.
  *   - The initial voters never change. A group's incarnations are numbered in the transaction that first desires them.
  */
+
 import { invariant } from '../assert.js';
 import { databaseNumber } from '../cluster/databases.js';
 import { FEATURE_LEVEL, FIRST_LEVEL } from '../cluster/features.js';
@@ -19,6 +20,7 @@ import {
   type Topology,
   type UserInfo,
 } from '../cluster/topology.js';
+import { minOf, pushAll } from '../lists.js';
 import type { Operation } from './moves/operation.js';
 import type { StoreRecord, StoreWrite } from './store.js';
 import { decodeTables, isInParts, tableDeletes, tableWrites } from './table-records.js';
@@ -168,9 +170,9 @@ export function writesOf(
     writes.push({ kind: 'delete', key: NODE_PREFIX + removeNode.nodeId });
     writes.push({ kind: 'put', key: REMOVED_PREFIX + removeNode.nodeId, value: JSON.stringify(removeNode) });
   }
-  if (putTable) writes.push(...tableWrites(putTable));
+  if (putTable) pushAll(writes, tableWrites(putTable));
   const dropped = before.tables.find(({ tableId }) => tableId === dropTableId);
-  if (dropped) writes.push(...tableDeletes(dropped));
+  if (dropped) pushAll(writes, tableDeletes(dropped));
   return writes;
 }
 
@@ -223,7 +225,10 @@ export function topologyOf(state: State): Topology {
     clusterId: state.cluster.clusterId,
     epoch: state.cluster.epoch,
     nodes: state.nodes.map(nodeInfoOf),
-    featureLevel: Math.min(FEATURE_LEVEL, ...state.nodes.map((node) => node.featureLevel ?? FIRST_LEVEL)),
+    featureLevel: minOf(
+      state.nodes.map((node) => node.featureLevel ?? FIRST_LEVEL),
+      FEATURE_LEVEL,
+    ),
     tables: state.tables,
     ...(state.cluster.droppedTableIds && { droppedTableIds: state.cluster.droppedTableIds }),
     ...(state.removedNodes.length > 0 && { removedNodeIds: state.removedNodes.map(({ nodeId }) => nodeId) }),

@@ -16,6 +16,7 @@ import type {
   TransferOrder,
 } from '../cluster/topology.js';
 import { type Env, pause } from '../env.js';
+import { maxOf } from '../lists.js';
 import { LastingLoads } from './lasting-loads.js';
 import { SlotLoads } from './slot-loads.js';
 import { BusySlots } from './slots/busy-slots.js';
@@ -185,7 +186,10 @@ export class NodeRegistry {
 
   /** The newest topology that any node has seen. */
   epochSeen(): number {
-    return Math.max(0, ...[...this.lives.values()].map((life) => life.report?.epoch ?? 0));
+    return maxOf(
+      [...this.lives.values()].map((life) => life.report?.epoch ?? 0),
+      0,
+    );
   }
 
   /** Resolves when all living nodes know this topology or a newer one, or after `HEARING_MS_MAX`. */

@@ -10,8 +10,10 @@
  *
  * A record of the first form that is too large by now takes the second with the table's next change.
  */
+
 import { invariant } from '../assert.js';
 import type { TableInfo } from '../cluster/topology.js';
+import { pushAll } from '../lists.js';
 import { decodeGroupRow, encodeGroupRow, type GroupRow } from './group-row.js';
 import type { StoreRecord, StoreWrite } from './store.js';
 
@@ -73,7 +75,7 @@ function rowsInParts(tableId: number, byKey: ReadonlyMap<string, string>): reado
   for (let part = 0; ; part++) {
     const value = byKey.get(partKey(tableId, part));
     if (value === undefined) return rows;
-    rows.push(...(JSON.parse(value) as readonly GroupRow[]));
+    pushAll(rows, JSON.parse(value) as readonly GroupRow[]);
   }
 }
 

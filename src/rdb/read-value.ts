@@ -4,6 +4,7 @@
  * A part is at most what one of Redis' compact layouts holds, or so many elements. So no collection has to be in memory whole, nor must all its
  * bytes have arrived: where they end too early the reader throws ShortInput, and goes on from there when it is called again.
  */
+import { pushAll } from '../lists.js';
 import { parseDouble } from '../resp/number.js';
 import { readIntset, readListpack, readZiplist, readZipmap } from './compact.js';
 import { Input, MalformedValue, ShortInput } from './input.js';
@@ -124,7 +125,7 @@ export function fieldsThatExpire({ value, isValkeys }: Payload): readonly Field[
   try {
     const next = readValue(new Input(value), isValkeys);
     for (let part = next(); part !== undefined; part = next())
-      if (part.kind === 'hash') fields.push(...part.fields);
+      if (part.kind === 'hash') pushAll(fields, part.fields);
     return fields;
   } catch (thrown) {
     if (thrown instanceof MalformedValue || thrown instanceof ShortInput) return undefined;

@@ -2,8 +2,10 @@
  * A client of the admin API for the command line and tests. Several PMs may be named; one that can't
  * be connected to is passed over. A call that may have reached a PM is never repeated by itself.
  */
+
 import { status as grpcStatus } from '@grpc/grpc-js';
 import type { Env } from '../env.js';
+import { pushAll } from '../lists.js';
 import {
   type AdminActivity,
   type AdminCluster,
@@ -110,7 +112,7 @@ export class AdminClient {
     for (let pageToken = ''; ; ) {
       const request = { table, pageSize: PAGE_SLOTS, pageToken };
       const page = await this.call<ListSlotsResponse>('ListSlots', request);
-      slots.push(...page.slots);
+      pushAll(slots, page.slots);
       if (!page.nextPageToken) return slots;
       pageToken = page.nextPageToken;
     }

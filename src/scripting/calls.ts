@@ -6,11 +6,13 @@
  * A page fault begins the whole script anew. Before that the script goes on, as if there were nothing under the keys of that command, to show
  * what else it needs: so a script that reads a thousand keys which are not in memory costs a few loads, and not a thousand.
  */
+
 import { InvariantError } from '../assert.js';
 import { type Args, CommandError } from '../commands/command.js';
 import { followed, tellEvents } from '../commands/key-events.js';
 import type { ScriptEngine, ScriptPlace } from '../commands/scripts/script-engine.js';
 import { findRow, gate, isRead, isWrite, mayReplicate, type Request, refusal } from '../commands/table.js';
+import { pushAll } from '../lists.js';
 import { error, type Reply } from '../resp/reply.js';
 import { PageFault, type PageNeed, type ReadContext } from '../slot/model/txn.js';
 import { answerAlike, argumentsInScripts, refusedInScripts } from './command-differences.js';
@@ -113,7 +115,7 @@ export class CommandCalls implements Surroundings {
   private goOnWithout(fault: PageFault, run: () => Reply, back?: () => void): Reply {
     const isOfKeys = fault.needs.every(({ kind }) => kind === 'record' || kind === 'page');
     if (!isOfKeys || fault.isElsewhere) throw fault;
-    this.lacking.push(...fault.needs);
+    pushAll(this.lacking, fault.needs);
     if (++this.blindCalls > BLIND_CALLS_MAX) throw fault;
     back?.();
     try {

@@ -5,6 +5,7 @@
  * applied, each replica applies nothing more until its rows are handed over, or others are taken in, and reads wait, too. Then waiting requests are
  * checked again, and go on here or at the other slot.
  */
+import { maxOf } from '../lists.js';
 import type { Raft } from '../raft/raft.js';
 import type { Applier } from './apply/applier.js';
 import type { StoredState } from './checkpoint/states.js';
@@ -99,7 +100,10 @@ export class Reshaping<R> {
   /** At the leader: entries that some member does not have on its disk yet. */
   get lagEntries(): number {
     const { raft } = this.slot;
-    return Math.max(0, ...raft.peers.map(({ match }) => raft.status.lastIndex - match));
+    return maxOf(
+      raft.peers.map(({ match }) => raft.status.lastIndex - match),
+      0,
+    );
   }
 
   /** The engine's meta, if the engine holds the state as it is now. */

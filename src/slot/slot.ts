@@ -11,8 +11,10 @@
  *
  * Left out: what commands mean (the machine), which requests are allowed (the router), where bytes go (the node).
  */
+
 import { invariant } from '../assert.js';
 import { isTurnSpent } from '../env.js';
+import { pushAll } from '../lists.js';
 import type { ConfigurationResult } from '../raft/leader.js';
 import { membersOf } from '../raft/membership.js';
 import type { MemberId, Message } from '../raft/message.js';
@@ -360,7 +362,7 @@ export class Slot<R> {
     const last = ready.entries.at(-1);
     for (const entry of ready.entries) this.tail.appended(entry.index, entry.data.length);
     if (this.ahead !== undefined) this.ahead.handle(ready, records, batch);
-    else batch.records.push(...records);
+    else pushAll(batch.records, records);
     const after = records.length > 0 ? batch.afterSave : batch.afterEarlier;
     if (last !== undefined || ready.messagesAfterSave.length > 0) after.push(() => this.afterSave(ready));
     this.applier.addCommitted(ready.committed);

@@ -1,7 +1,9 @@
 /**
  * The copies of one or several masters side by side, from their first byte to the moment at which clients may move over.
  */
+
 import type { Env, Timer } from '../env.js';
+import { maxOf } from '../lists.js';
 import { shown } from './address.js';
 import type { Follower } from './follower.js';
 import type { Import } from './import.js';
@@ -107,7 +109,7 @@ export class LiveCopy {
       keys: sum(this.copies.map(({ follower }) => follower.loader.keys)),
       bytes: sum(this.copies.map(({ follower }) => follower.receivedBytes)),
       lagBytes: sum(lags.map(({ bytes }) => bytes)),
-      lagSeconds: Math.max(...lags.map(({ seconds }) => seconds)),
+      lagSeconds: maxOf(lags.map(({ seconds }) => seconds)),
     };
   }
 

@@ -7,6 +7,7 @@
  */
 
 import { grouped } from '../grouped.js';
+import { pushAll } from '../lists.js';
 import { bytesOfElements, chunksOf, comesInChunks, piecesOf } from '../rdb/filter-chunks.js';
 import { sealPayload } from '../rdb/payload.js';
 import type { Field, ModuleElement, Part, StreamEntry, StreamRest } from '../rdb/value.js';
@@ -69,7 +70,7 @@ export class ValueCommands {
         return;
       case 'module':
         this.moduleValue ??= { ...part, elements: [] };
-        this.moduleValue.elements.push(...part.elements);
+        pushAll(this.moduleValue.elements, part.elements);
     }
   }
 
@@ -103,7 +104,7 @@ export class ValueCommands {
   private *addEntries(entries: readonly StreamEntry[]): Generator<Argv> {
     for (const entry of entries) this.entriesBytes += sizeOf(entry.words);
     if (this.entries !== undefined && this.entriesBytes <= STREAM_BYTES_MAX) {
-      this.entries.push(...entries);
+      pushAll(this.entries, entries);
       return;
     }
     const all = [...(this.entries ?? []), ...entries];
@@ -129,7 +130,7 @@ function* inPieces<Element>(
   let count = 0;
   for (const element of elements) {
     const words = wordsOf(element);
-    argv.push(...words);
+    pushAll(argv, words);
     bytes += sizeOf(words);
     count += 1;
     if (bytes < PIECE_BYTES && count < PIECE_ELEMENTS) continue;

@@ -3,6 +3,7 @@
  *
  * Quantiles and ranks of any number of observations, in a few kilobytes.
  */
+import { maxOf } from '../../lists.js';
 import { array, double, integer, map, OK, type Reply, simple } from '../../resp/reply.js';
 import type { View } from '../../slot/model/txn.js';
 import { isWord } from '../arguments.js';
@@ -161,7 +162,7 @@ const merge = {
     txn.prefetch([key, ...sources]);
     const before = checkKind(txn, key, KIND) ? digestAt(txn, key) : undefined;
     const digests = sources.map((source) => digestAt(txn, source));
-    const largest = Math.max(...digests.map(({ head }) => head.compression));
+    const largest = maxOf(digests.map(({ head }) => head.compression));
     const own = overrides ? undefined : before;
     const whole = combined(
       own === undefined ? digests : [own, ...digests],

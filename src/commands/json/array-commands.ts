@@ -3,6 +3,7 @@
  *
  * Negative indexes count from the end.
  */
+import { maxOf } from '../../lists.js';
 import { bulk, integer, NULL, type Reply } from '../../resp/reply.js';
 import type { Txn } from '../../slot/model/txn.js';
 import { indexArgument, isWord } from '../arguments.js';
@@ -41,7 +42,7 @@ const arrappend = {
   keys: UPDATE_KEY,
   validate(args: Args) {
     pathArgument(args, 2);
-    checkJson(...args.slice(3));
+    args.slice(3).forEach(checkJson);
   },
   weight: weightOfText,
   write: (txn, args) => insertEach(txn, args, 3, (items) => items.length),
@@ -59,7 +60,7 @@ const arrinsert = {
   validate(args: Args) {
     pathArgument(args, 2);
     indexArgument(args[3]!);
-    checkJson(...args.slice(4));
+    args.slice(4).forEach(checkJson);
   },
   weight: weightOfText,
   write(txn, args) {
@@ -74,7 +75,7 @@ const arrinsert = {
 
 function insertEach(txn: Txn, args: Args, first: number, placeIn: (items: JsonArray) => number): Reply {
   const values = args.slice(first).map(parseArgument);
-  const depth = Math.max(...values.map(depthOf));
+  const depth = maxOf(values.map(depthOf));
   return changeEach(documentToChange(txn, args[1]!), pathArgument(args, 2), NOT_AN_ARRAY, (node) => {
     const { value } = node;
     if (!isArray(value)) return undefined;

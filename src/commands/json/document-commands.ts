@@ -23,8 +23,8 @@ const CHECKED_BYTES_MAX = 16_384;
 /** Bytes of text that take as long as an argument. */
 const ARGUMENT_BYTES = 64;
 
-export function checkJson(...texts: readonly Buffer[]): void {
-  for (const text of texts) if (text.length <= CHECKED_BYTES_MAX) parseArgument(text);
+export function checkJson(text: Buffer): void {
+  if (text.length <= CHECKED_BYTES_MAX) parseArgument(text);
 }
 
 /** As how many arguments such a command counts. */

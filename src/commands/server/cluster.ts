@@ -10,6 +10,7 @@
  * answer for a sign of one. SLOTS answers there, too, for those who know that it is a cluster and come in by that port.
  * Left out: what changes a cluster (placement does that) and READONLY's effect (the session's).
  */
+import { pushAll } from '../../lists.js';
 import { array, bulk, error, integer, map, OK, type Reply } from '../../resp/reply.js';
 import { HASH_SLOTS, hash14 } from '../../slot/model/hash.js';
 import { integerArgument } from '../arguments.js';
@@ -272,7 +273,7 @@ const getkeysinslot = subcommand(
       if (count < 0) return error('ERR Invalid number of keys');
       const found: Buffer[] = [];
       for await (const keys of table.keysIn(hashSlot, hashSlot)) {
-        found.push(...keys.slice(0, count - found.length));
+        pushAll(found, keys.slice(0, count - found.length));
         if (found.length >= count) break;
       }
       return array(found.map(bulk));

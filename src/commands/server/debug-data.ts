@@ -1,5 +1,7 @@
 /** What DEBUG asks of keys, and fills a database with: reads and writes as any client could send them, through the slots' leaders. */
+
 import { words } from '../../bytes.js';
+import { pushAll } from '../../lists.js';
 import { bulk, error, OK, type Reply, simple } from '../../resp/reply.js';
 import { HASH_SLOTS } from '../../slot/model/hash.js';
 import { parseInteger } from '../arguments.js';
@@ -65,10 +67,10 @@ async function digestOfDatabase({ node, table }: Session): Promise<Reply> {
   const whole = new Digest(node.sha1);
   let isEmpty = true;
   for await (const keys of table.keysIn(0, HASH_SLOTS - 1)) {
-    if (isEmpty && keys.length > 0) whole.chain(numberOf(table.id));
+    if (isEmpty && keys.length > 0) whole.chain([numberOf(table.id)]);
     isEmpty &&= keys.length === 0;
     await inTurns(keys, async (key) => {
-      const digest = await digestOfValue(table, key, new Digest(node.sha1).chain(key));
+      const digest = await digestOfValue(table, key, new Digest(node.sha1).chain([key]));
       whole.add(digest.bytes);
     });
   }
@@ -112,6 +114,6 @@ async function inTurns<Item, Result>(
 ): Promise<Result[]> {
   const results: Result[] = [];
   for (let from = 0; from < items.length; from += ASKED_TOGETHER)
-    results.push(...(await Promise.all(items.slice(from, from + ASKED_TOGETHER).map(work))));
+    pushAll(results, await Promise.all(items.slice(from, from + ASKED_TOGETHER).map(work)));
   return results;
 }

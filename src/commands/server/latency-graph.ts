@@ -1,6 +1,7 @@
 /**
  * Latency spikes drawn in characters: a column a spike, as high as it was long, and below it how long ago that was, read downwards.
  */
+import { maxOf, minOf } from '../../lists.js';
 import type { SpikeSeries } from './inside.js';
 
 const COLUMNS_MAX = 80;
@@ -19,8 +20,8 @@ const UNITS = [
 export function latencyGraph({ event, mostMs, spikes }: SpikeSeries, nowSeconds: number): string {
   const shown = spikes.slice(-COLUMNS_MAX);
   const lengths = shown.map(({ ms }) => ms);
-  const high = Math.max(...lengths);
-  const low = Math.min(...lengths);
+  const high = maxOf(lengths);
+  const low = minOf(lengths);
   const heights = lengths.map((ms) =>
     high === low ? 0 : Math.round(((ms - low) / (high - low)) * (ROWS * TOPS.length - 1)),
   );
@@ -28,7 +29,7 @@ export function latencyGraph({ event, mostMs, spikes }: SpikeSeries, nowSeconds:
     heights.map((height) => cell(height, ROWS - 1 - fromTop)).join(''),
   );
   const ages = shown.map(({ atSeconds }) => ageLabel(nowSeconds - atSeconds));
-  const depth = Math.max(...ages.map((label) => label.length));
+  const depth = maxOf(ages.map((label) => label.length));
   const labels = Array.from({ length: depth }, (_, at) => ages.map((label) => label[at] ?? ' ').join(''));
   const head = `${event} - high ${high} ms, low ${low} ms (all time high ${mostMs} ms)`;
   return `${[head, '-'.repeat(COLUMNS_MAX), ...rows, '', ...labels].join('\n')}\n`;

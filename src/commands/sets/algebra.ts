@@ -4,6 +4,7 @@
  * An intersection walks the smallest set and looks its members up in the others, all of them together; a difference does the cheaper of
  * the two for each set that is taken away. Names are strings of one character a byte, which a Set can hold.
  */
+import { pushAll } from '../../lists.js';
 import { integer, latin1, type Reply } from '../../resp/reply.js';
 import { keyOf, nameOf } from '../../slot/model/keys.js';
 import type { Fields, Pair, Txn, View } from '../../slot/model/txn.js';
@@ -55,8 +56,9 @@ function commonMembers(sets: readonly (Fields | undefined)[], most: number): rea
   let position: number | undefined = 0;
   for (let count = FIRST_LOOKED_UP; position !== undefined && found.length < most; count *= 2) {
     const page = smallest!.scan(position, count);
-    found.push(
-      ...others.reduce<readonly string[]>(
+    pushAll(
+      found,
+      others.reduce<readonly string[]>(
         intersect,
         page.pairs.map(({ key }) => nameOf(key)),
       ),

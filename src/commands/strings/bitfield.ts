@@ -4,6 +4,7 @@
  * A field lies in at most nine bytes; these are read and written, whatever the length of the string. Values are computed as big integers,
  * which hold 64 bits exactly.
  */
+import { maxOf } from '../../lists.js';
 import { array, integer, NULL, type Reply } from '../../resp/reply.js';
 import type { EditableText, Text, View } from '../../slot/model/txn.js';
 import { inInt64, integerArgument, isWord, parseInteger } from '../arguments.js';
@@ -175,7 +176,7 @@ const bitfield = {
     const text = editTextAt(txn, args[1]!);
     // Room for the furthest that is written, also where it then overflows.
     const ends = steps.filter((step) => !isGet(step)).map(({ field }) => field.offset + field.bits);
-    const lengthBytes = Math.ceil(Math.max(...ends) / 8);
+    const lengthBytes = Math.ceil(maxOf(ends) / 8);
     if (text.length < lengthBytes) text.write(lengthBytes - 1, Buffer.alloc(1));
     return array(steps.map((step) => change(text, step)));
   },

@@ -4,6 +4,7 @@
  * A long string costs what is read or changed of it: one bit is one page. BITPOS reads further and further pieces, so that a bit that is
  * near is found without the rest. Whole strings are counted and combined in words of 32 bits.
  */
+import { maxOf } from '../../lists.js';
 import { integer, type Reply } from '../../resp/reply.js';
 import type { Text, Txn, View } from '../../slot/model/txn.js';
 import { indexArgument, integerArgument, isWord, parseInteger } from '../arguments.js';
@@ -242,7 +243,7 @@ function runBitop(txn: Txn, args: Args): Reply {
   const texts = records.map((record, at) =>
     record === undefined ? Buffer.alloc(0) : wholeString(txn, sources[at]!, record),
   );
-  const lengthBytes = Math.max(...texts.map((text) => text.length));
+  const lengthBytes = maxOf(texts.map((text) => text.length));
   if (lengthBytes === 0) txn.delete(args[2]!);
   else txn.put(args[2]!, plainString(combined(texts, lengthBytes, operation)));
   return integer(lengthBytes);

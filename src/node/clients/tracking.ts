@@ -4,9 +4,11 @@
  * A key is written down before its read leaves, and a message that comes while an answer is on its way is put behind it: so a client never
  * keeps what it was told to drop. Who tells of changes: node/channels/copies.ts.
  */
+
 import type { CommandRow } from '../../commands/command.js';
 import type { TrackingOptions, TrackingState, TrackingView } from '../../commands/server/session.js';
 import { isRead, type Request } from '../../commands/table.js';
+import { pushAll } from '../../lists.js';
 import type { Connection } from '../../resp/connection.js';
 import { array, bulk, error, integer, NULL, OK, type Reply } from '../../resp/reply.js';
 import { hash14 } from '../../slot/model/hash.js';
@@ -90,7 +92,7 @@ export class Tracking implements TrackingView, CopyHolder, Subscriber {
     const { inTransaction } = row;
     if (inTransaction === 'begins') this.queued = [];
     else if (this.queued !== undefined && inTransaction !== 'runs' && inTransaction !== 'drops')
-      this.queued.push(...own);
+      pushAll(this.queued, own);
     else this.read(row, inTransaction === 'runs' ? (this.queued ?? []) : own);
   }
 

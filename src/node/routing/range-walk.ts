@@ -1,8 +1,10 @@
 /** TALUS.RANGE on a table of many slots: one after the other, in the order that is asked for, until the page is full. */
+
 import { words } from '../../bytes.js';
 import type { Args } from '../../commands/command.js';
 import { boundsOf, fromName, upToName } from '../../commands/names.js';
 import { pageOf, rangeOptions } from '../../commands/range.js';
+import { pushAll } from '../../lists.js';
 import type { Reply } from '../../resp/reply.js';
 import { intervalOf, type Slots } from '../../slot/model/layout.js';
 import { type Interval, isEmpty } from '../../slot/model/position.js';
@@ -31,7 +33,7 @@ export function walkRange(table: Slots, asked: Interval, argv: Args, { ask, done
       const reply = outcome.kind === 'done' ? outcome.replies[0] : undefined;
       const [next, some] = reply?.kind === 'array' ? reply.items : [];
       if (next === undefined || some?.kind !== 'array') return done(outcome);
-      found.push(...some.items);
+      pushAll(found, some.items);
       if (next.kind === 'bulk') ended(next.bytes);
       else goOn(at + 1);
     });

@@ -5,10 +5,12 @@
  * The parts run at their own moments: what is atomic is a slot. If any part may have happened, the whole may not be called
  * undone: then a refusal elsewhere turns the answer into "unknown".
  */
+
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args, CommandRow, Policy } from '../../commands/command.js';
 import { namesBetween } from '../../commands/names.js';
 import { isRead, isWrite, type Request } from '../../commands/table.js';
+import { pushAll } from '../../lists.js';
 import type { Random } from '../../random.js';
 import { joined } from '../../resp/packer.js';
 import { array, error, integer, NULL, OK, type Reply } from '../../resp/reply.js';
@@ -83,7 +85,7 @@ function cut({ row, argv }: Request, slotOfEach: readonly number[]): Part[] {
       parts.set(slot, part);
     }
     const at = first + place * step;
-    part.argv.push(...argv.slice(at, at + step));
+    pushAll(part.argv, argv.slice(at, at + step));
     part.places.push(place);
   });
   return [...parts].map(([slot, part]) => ({ slot, ...part }));

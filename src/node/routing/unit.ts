@@ -1,7 +1,9 @@
 /** A unit over several slots, as a client's node asks for it, the keys that it needs, and which slot is its home. */
+
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args } from '../../commands/command.js';
 import { keyElsewhere } from '../../commands/databases.js';
+import { maxOf, minOf } from '../../lists.js';
 import type { WatchedKeys } from '../../slot/model/group.js';
 import { nameOf } from '../../slot/model/keys.js';
 import { groupOfKey } from '../../slot/model/layout.js';
@@ -97,8 +99,8 @@ export function homeOf(
 ): number | undefined {
   const counts = new Map<number, number>();
   for (const groupId of groupIds) counts.set(groupId, (counts.get(groupId) ?? 0) + 1);
-  const most = Math.max(0, ...counts.values());
+  const most = maxOf(counts.values(), 0);
   const homes = [...counts].flatMap(([groupId, count]) => (count === most ? [groupId] : []));
   const near = homes.filter(isNear);
-  return homes.length === 0 ? undefined : Math.min(...(near.length > 0 ? near : homes));
+  return homes.length === 0 ? undefined : minOf(near.length > 0 ? near : homes);
 }

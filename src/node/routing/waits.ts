@@ -5,7 +5,9 @@
  * noticed within that time, however long the client waits. Over several groups the least counts. A write that is lost with its
  * leader is nowhere, and will never be anywhere: then there is nothing to wait for.
  */
+
 import type { Env } from '../../env.js';
+import { minOf } from '../../lists.js';
 import type { LogPlace } from '../../slot/apply/applier.js';
 import type { AckAnswer } from '../../slot/requests/acks.js';
 import type { Forwarder, Leadership, LocalSlots } from './forwarder.js';
@@ -61,7 +63,7 @@ class Wait {
     const all = Promise.all([...this.writes].map(([groupId, at]) => this.follow(groupId, at)));
     await Promise.race([all, new Promise<void>((resolve) => this.whenLost.push(resolve))]);
     this.over = true;
-    return Math.min(...[...this.writes.keys()].map((groupId) => this.counts.get(groupId) ?? 0));
+    return minOf([...this.writes.keys()].map((groupId) => this.counts.get(groupId) ?? 0));
   }
 
   private async follow(groupId: number, at: LogPlace): Promise<void> {

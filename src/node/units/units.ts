@@ -4,11 +4,13 @@
  * Stands before the node's replicas on the road of requests, and takes off it what no slot runs. What is needed for a unit's safety is
  * in the logs; this node's memory only says which units may still be committed in the term that it leads.
  */
+
 import { SHARED_LOCKS_LEVEL, UNLOGGED_READS_LEVEL } from '../../cluster/features.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import { keyElsewhere } from '../../commands/databases.js';
 import { findRow, isRead } from '../../commands/table.js';
 import type { Env, Timer } from '../../env.js';
+import { maxOf } from '../../lists.js';
 import { integer, type Reply } from '../../resp/reply.js';
 import { type Group, stepGroup } from '../../slot/model/group.js';
 import { intervalOfGroup } from '../../slot/model/layout.js';
@@ -294,7 +296,7 @@ export class Units implements LocalSlots {
       watched: units[0]!.unit.watched,
       commands: units.flatMap(({ unit: { commands } }) => commands),
     };
-    const deadlineMs = Math.max(...units.map((one) => one.deadlineMs));
+    const deadlineMs = maxOf(units.map((one) => one.deadlineMs));
     if (!knowsTables(topology, unit)) return undefined;
     const locks = joinedLocks(
       units.map((one) => (one.topology === topology ? one.locks : this.locksIn(topology, one.unit))),

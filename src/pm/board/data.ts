@@ -4,6 +4,7 @@
  *
  * Everything is paged: so many keys, so many elements, so many bytes of a string at a time.
  */
+import { pushAll } from '../../lists.js';
 import { type Answer, RespClient, RespError } from './resp-client.js';
 import type { DataAccess, KeysPage, KeysRequest, ValuePage, ValueRequest } from './wire.js';
 
@@ -33,7 +34,7 @@ export function keysOf(node: DataNode, request: KeysRequest): Promise<KeysPage> 
         Buffer,
         Buffer[],
       ];
-      found.push(...keys);
+      pushAll(found, keys);
       cursor = next.toString();
       if (cursor === '0') break;
     }

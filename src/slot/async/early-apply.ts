@@ -5,7 +5,9 @@
  * Invariants: an entry is applied ahead of its commit only if this replica appended it as the leader of the current term, and only once it
  * is in the file. Raft's log is authoritative: as soon as it lacks an applied entry, the state is not used until it has been rolled back.
  */
+
 import { invariant } from '../../assert.js';
+import { pushAll } from '../../lists.js';
 import type { Raft } from '../../raft/raft.js';
 import type { Ready } from '../../raft/ready.js';
 import type { BinlogEntry, BinlogRecord } from '../../storage/binlog/binlog.js';
@@ -87,7 +89,7 @@ export class EarlyApply {
     // A change of members is synced at once: more depends on it than one client's reply.
     const mayWait = isPlain && !entries.some(({ kind }) => kind === 'configuration');
     if (!mayWait || raft.status.role !== 'leader') {
-      batch.records.push(...records);
+      pushAll(batch.records, records);
       return;
     }
     batch.addUnhurried(records);

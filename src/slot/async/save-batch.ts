@@ -4,6 +4,7 @@
  * The batch is synced at once, unless every record of it may wait: those are entries of groups whose leader answers before the disk has
  * them. Any other record is synced.
  */
+import { pushAll } from '../../lists.js';
 import type { Ready } from '../../raft/ready.js';
 import type { BinlogRecord } from '../../storage/binlog/binlog.js';
 
@@ -21,7 +22,7 @@ export class SaveBatch {
 
   /** Records that may wait for a later sync. */
   addUnhurried(records: readonly BinlogRecord[]): void {
-    this.records.push(...records);
+    pushAll(this.records, records);
     this.unhurried += records.length;
   }
 

@@ -5,6 +5,7 @@
  * a crash, and LevelDB promises that of no unsynced batch. A crash in between begins the generation again. One round runs at a time,
  * and never during a checkpoint of the same state.
  */
+import { pushAll } from '../../lists.js';
 import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
 import { firstRows } from '../../storage/engine/rows.js';
 import type { Generation } from '../model/body.js';
@@ -187,7 +188,7 @@ class Steps {
 
   /** Adds pages, at most as many as there is `room`. False when no steps are left: then none of the last step's pages was removed. */
   async add(pages: readonly Buffer[]): Promise<boolean> {
-    this.pages.push(...pages);
+    pushAll(this.pages, pages);
     return this.room > 0 || this.take();
   }
 
@@ -201,7 +202,7 @@ class Steps {
     if (!(await this.mayGoOn())) return false;
     await this.engine.write(this.pages.map(goes), { sync: true });
     this.pages = [];
-    this.cleared.push(...this.ended.splice(0));
+    pushAll(this.cleared, this.ended.splice(0));
     return true;
   }
 }

@@ -6,7 +6,9 @@
  * the truth: `finishInstalls` moves the pointer, before anything is cleared or opened. A mark whose index the pointed state
  * has reached is an old one.
  */
+
 import { u32 } from '../../bytes.js';
+import { pushAll } from '../../lists.js';
 import { DamageError } from '../../storage/damage.js';
 import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
 import { allRows } from '../../storage/engine/rows.js';
@@ -99,8 +101,9 @@ export async function finishInstalls(
     const pointed = states.byReplica.get(replicaId);
     const stored = storedStateOf(states, replica);
     if (stored === undefined || stored === pointed) continue;
-    batch.push(
-      ...rootSwitchWrites(replicaId, stored.stateId, pointed === undefined ? [] : [pointed.stateId]),
+    pushAll(
+      batch,
+      rootSwitchWrites(replicaId, stored.stateId, pointed === undefined ? [] : [pointed.stateId]),
     );
     byReplica.set(replicaId, stored);
   }

@@ -5,7 +5,9 @@
  * Applied locks are internal records, the same on every replica. A leader counts a lock from the moment at which it takes the request in.
  * It counts a key as free once the release is in its log: every request that it takes from then on follows the release.
  */
+
 import { ByteReader, ByteWriter } from '../../bytes.js';
+import { pushAll } from '../../lists.js';
 import type { InternalChanges, InternalRecords } from './internal-records.js';
 import { decodeList } from './lists.js';
 import { type Lock, type LockMode, LockTable } from './lock-table.js';
@@ -128,7 +130,7 @@ export class KeyLocks {
     for (const [name, value] of changes) {
       if (!name.startsWith(PREFIX)) continue;
       const unit = name.slice(PREFIX.length);
-      if (value === undefined) freed.push(...(this.applied.of(unit)?.keys() ?? []));
+      if (value === undefined) pushAll(freed, this.applied.of(unit)?.keys() ?? []);
       this.apply(unit, value && decodeLock(value));
     }
     return freed;

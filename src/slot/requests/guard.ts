@@ -4,6 +4,7 @@
  * The leader checks when it takes the transaction in. Earlier writes that are not applied yet count as touching the keys that they name, or
  * all keys if they name none. No write touches a key or field that expires: its expiry is compared with the entry's stamp (proposals.ts).
  */
+import { minOf } from '../../lists.js';
 import { type Group, keysOf, namesNoKey, type WatchedKeys } from '../model/group.js';
 import { nameOf } from '../model/keys.js';
 import type { StateMachine } from '../model/machine.js';
@@ -11,7 +12,7 @@ import { untilMsOf, type Watches } from '../state/watches.js';
 
 /** The slot time at which the first of the watched keys, or a field of one, expires. */
 export function diesAtMs(watched: readonly WatchedKeys[]): number {
-  return Math.min(...watched.map(({ token }) => untilMsOf(token)));
+  return minOf(watched.map(({ token }) => untilMsOf(token)));
 }
 
 /** Whether no write has touched the watched keys. `pending`: earlier writes that are not applied yet. */

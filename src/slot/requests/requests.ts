@@ -89,7 +89,7 @@ export class Requests<R> {
 
   /** Puts back writes from `takeWaiting` that could not be appended now. */
   putBack(writes: readonly TakenWrite<R>[]): void {
-    this.waiting.unshift(...writes);
+    this.waiting = [...writes, ...this.waiting];
   }
 
   appended(index: number, term: number, writes: readonly TakenWrite<R>[]): void {

@@ -7,6 +7,7 @@
  *
  * Keeping blocks up to date slows writes, so all are dropped once there were more changes since the last scan than they hold names.
  */
+import { pushAll } from '../../lists.js';
 import { ALL_NAMES } from '../model/position.js';
 import type { ScanPosition, Walk } from '../model/txn.js';
 import { type CachedRecord, expiryOf, type KeptRecord, kindOf } from './cached-record.js';
@@ -134,7 +135,7 @@ export class KeyNames {
     if (next !== undefined && (to === undefined || isRankBefore(next, to))) to = next;
     if (to !== undefined && !isRankBefore(from, to)) return;
     const blocks = this.blocksOf(loaded.rows, from, to, pin);
-    this.blocks.splice(at, 0, ...blocks);
+    pushAll(this.blocks, [...blocks, ...this.blocks.splice(at)]);
     for (const { costBytes } of blocks) this.bytes += costBytes;
     for (const cached of unwritten) this.put(cached);
   }

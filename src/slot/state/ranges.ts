@@ -1,4 +1,5 @@
 /** Loads key names for scans: those of the engine's records, in their order, corrected by the changes that are not written yet. */
+import { pushAll } from '../../lists.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import { nextRows } from '../../storage/engine/rows.js';
 import { nameOf, parseRecordKey, positionOf, recordRangeEnd, recordRangeStart } from '../model/keys.js';
@@ -53,7 +54,7 @@ async function pageBefore(engine: Engine, stateId: number, { from, to, count }: 
   let isAll = rows.length <= count;
   while (!isAll && isOnePosition()) {
     const more = await nextRows(cursor, 1, found);
-    rows.push(...more);
+    pushAll(rows, more);
     isAll = more.length === 0;
   }
   await cursor.close();

@@ -8,7 +8,9 @@
  *           | varint lives | per generation: varint index (0: new) | varint ordinal | home (position.ts) | varint first new page |
  *                            varint pages | per page: varint page | u8 there | page, if there (tree/page.ts)
  */
+
 import { ByteReader, ByteWriter } from '../../bytes.js';
+import { pushAll } from '../../lists.js';
 import { type Generation, generationOfNumbers } from '../model/body.js';
 import { keyInState, parseRecordKey } from '../model/keys.js';
 import { generationOfPageKey, pageOfKey } from '../model/page-keys.js';
@@ -50,7 +52,7 @@ export function rowsAt(host: ReadHost, names: readonly Buffer[]): readonly (Buff
       return rowAt(host, keyInState(ANY_STATE, name));
     } catch (thrown) {
       if (!(thrown instanceof PageFault)) throw thrown;
-      needs.push(...thrown.needs);
+      pushAll(needs, thrown.needs);
       return undefined;
     }
   });

@@ -5,6 +5,7 @@
  * after the expiry is applied already. So a key that was once seen as expired stays so on every replica.
  */
 
+import { minOf } from '../../lists.js';
 import type { ModuleKind } from '../../module-kinds.js';
 import type { BodyLimits, Generation } from '../model/body.js';
 import { keyOf, nameOf } from '../model/keys.js';
@@ -86,7 +87,7 @@ export abstract class BaseView implements View, PageReader {
 
   watch(keys: readonly Buffer[]): string {
     this.prefetch(keys);
-    return this.state.watches.watch(keys.map(nameOf), Math.min(...keys.map((key) => nextDeathMs(this, key))));
+    return this.state.watches.watch(keys.map(nameOf), minOf(keys.map((key) => nextDeathMs(this, key))));
   }
 
   mark(keys: readonly Buffer[]): string {

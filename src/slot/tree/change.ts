@@ -1,6 +1,7 @@
 /**
  * The changes that both kinds of tree make, as splices.
  */
+import { pushAll } from '../../lists.js';
 import { listOf, replacedIn } from './byte-list.js';
 import { isSlim } from './cut.js';
 import { type InnerPage, LENGTH_BYTES, type LeafPage, rowsOf, sizeOf, sizeOfRows } from './page.js';
@@ -101,7 +102,7 @@ export function appendAll(
   };
   for (const entry of entries) {
     for (const string of entry) batchBytes += string.length + LENGTH_BYTES;
-    batch.push(...entry);
+    pushAll(batch, entry);
     if (batchBytes >= APPEND_BYTES_MAX) flush();
   }
   flush();

@@ -18,6 +18,7 @@
  *   more, from the new root.
  * - All neighbours that may be needed, on all levels, are loaded in one prefetch.
  */
+import { pushAll } from '../../lists.js';
 import { type ByteList, listOf, NO_BYTES } from './byte-list.js';
 import { cutsOf, type Filling, fits, isSlim, soleRows } from './cut.js';
 import {
@@ -281,7 +282,11 @@ class Splice {
     let loses = sides.length > 0 || this.isParted(depthOfLeaf);
     for (let depth = depthOfLeaf - 1; depth > 0 && loses; depth--) {
       const maySlim = this.maySlim(depth);
-      if (maySlim) wanted.push(...SIDES.map((side) => this.beside(side, depth).number));
+      if (maySlim)
+        pushAll(
+          wanted,
+          SIDES.map((side) => this.beside(side, depth).number),
+        );
       loses = maySlim || this.isParted(depth);
     }
     const there = wanted.filter((number) => number !== undefined);

@@ -213,7 +213,7 @@ export class ReplicaLog {
       parts.push({ ...before, last: region.first - 1, sealed: true });
     parts.push(region);
     if (after !== undefined && after.last > region.last) parts.push({ ...after, first: region.last + 1 });
-    this.put(from, covered.length, ...parts);
+    this.put(from, covered.length, parts);
   }
 
   private extend(run: TermRun, place: Place): void {
@@ -225,7 +225,7 @@ export class ReplicaLog {
       tail.endOffset = place.endOffset;
       return;
     }
-    this.put(this.sorted.length, 0, regionFor(run, place, false));
+    this.put(this.sorted.length, 0, [regionFor(run, place, false)]);
   }
 
   private insert(run: TermRun, place: Place, isOld: (region: Region) => boolean): void {
@@ -240,7 +240,7 @@ export class ReplicaLog {
         continue;
       }
       const last = Math.min(run.last, (next?.first ?? Number.POSITIVE_INFINITY) - 1);
-      this.put(at, 0, regionFor({ first: index, last, term: run.term }, place, true));
+      this.put(at, 0, [regionFor({ first: index, last, term: run.term }, place, true)]);
       index = last + 1;
     }
   }
@@ -252,12 +252,12 @@ export class ReplicaLog {
     if (old.first < region.first) parts.push({ ...old, last: region.first - 1, sealed: true });
     parts.push(region);
     if (region.last < old.last) parts.push({ ...old, first: region.last + 1 });
-    this.put(at, 1, ...parts);
+    this.put(at, 1, parts);
     this.cuts += 1;
   }
 
   /** The only way in and out of the list: `added` in the place of `removed` regions. */
-  private put(at: number, removed: number, ...added: readonly Region[]): void {
+  private put(at: number, removed: number, added: readonly Region[] = []): void {
     for (const { segment } of this.sorted.splice(at, removed, ...added)) {
       const left = this.perSegment.get(segment)! - 1;
       if (left > 0) this.perSegment.set(segment, left);

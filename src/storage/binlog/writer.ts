@@ -14,7 +14,9 @@
  * Writes that may be synced later gather until a sync comes: with the next append that wants one, when asked for, when too much has
  * gathered, or before the segment ends. Then all of them are durable together, and are told so first.
  */
+
 import { invariant } from '../../assert.js';
+import { pushAll } from '../../lists.js';
 import { DiskGauge, type Space } from '../disk-gauge.js';
 import { DiskRoom } from '../disk-room.js';
 import type { AppendFile, Files } from '../files.js';
@@ -244,7 +246,7 @@ export class SegmentedBinlog implements Binlog {
     const current = this.current!;
     const bytes = this.encode(batch, current.segment, file.lengthBytes);
     const syncLater = maySyncLater(batch) && this.unsyncedBytes + bytes.length <= UNSYNCED_BYTES_MAX;
-    this.unsynced.push(...batch);
+    pushAll(this.unsynced, batch);
     this.unsyncedBytes += bytes.length;
     if (bytes.length > 0) await this.appendWhole(file, current.segment, bytes, syncLater);
     current.bytes = file.lengthBytes;

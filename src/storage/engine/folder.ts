@@ -3,8 +3,10 @@
  *
  * What is put aside stays for whoever wants to look into it, one at a time: `engine.damaged-<n>`.
  */
+
 import { readdir, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
+import { maxOf } from '../../lists.js';
 import { syncFolder } from '../../sync-folder.js';
 import { DamageError, isDamage } from '../damage.js';
 import type { Engine } from './engine.js';
@@ -43,7 +45,7 @@ export async function putEngineAside(path: string): Promise<string> {
   const prefix = `${basename(path)}.damaged-`;
   const older = (await readdir(folder)).filter((name) => name.startsWith(prefix));
   const numbers = older.map((name) => Number(name.slice(prefix.length))).filter(Number.isSafeInteger);
-  const aside = join(folder, `${prefix}${Math.max(0, ...numbers) + 1}`);
+  const aside = join(folder, `${prefix}${maxOf(numbers, 0) + 1}`);
   await rename(path, aside);
   for (const name of older) await rm(join(folder, name), { recursive: true, force: true });
   await syncFolder(folder);
