@@ -1,5 +1,5 @@
 /**
- * The listening end: sockets, plain or TLS, each with its Connection. The only file here that knows the network.
+ * The listening end: sockets, plain or TLS, each with its Connection. With shared-reads.ts the only file here that knows the network.
  *
  * A client that shuts its sending side still gets its answers. A client beyond the limit gets an error and is disconnected. When
  * we close, what the client still sends is read and thrown away for a moment, because closing a socket with
@@ -13,6 +13,7 @@ import type { ByteStream } from './byte-stream.js';
 import { Connection, type RequestHandler } from './connection.js';
 import { FairScheduler } from './fair-scheduler.js';
 import type { ConnectionLimits } from './limits.js';
+import { type ReadSocket, readAsStream, readShared } from './shared-reads.js';
 import { ReplyWriter } from './writer.js';
 
 export interface RespServerOptions {
@@ -149,31 +150,31 @@ export class RespServer {
       keepAliveInitialDelay: KEEP_ALIVE_MS,
     };
     const secure = this.options.tls;
-    const listener =
-      secure === undefined
-        ? net.createServer(common)
-        : tls.createServer({ handshakeTimeout: TLS_HANDSHAKE_MS, ...secure, ...common });
+    if (secure === undefined)
+      return net.createServer({ ...common, pauseOnConnect: true }, (accepted) => {
+        const reading = readShared(accepted);
+        if (this.admit(reading.socket)) this.serve(reading);
+      });
+    const listener = tls.createServer({ handshakeTimeout: TLS_HANDSHAKE_MS, ...secure, ...common });
     // The raw socket, before any handshake.
     listener.on('connection', (socket: net.Socket) => this.admit(socket));
-    if (secure !== undefined) {
-      listener.on('secureConnection', (socket: tls.TLSSocket) => this.serve(socket));
-      listener.on('tlsClientError', (_failure, socket: tls.TLSSocket) => socket.destroy());
-    }
+    listener.on('secureConnection', (socket: tls.TLSSocket) => this.serve(readAsStream(socket)));
+    listener.on('tlsClientError', (_failure, socket: tls.TLSSocket) => socket.destroy());
     return listener;
   }
 
-  private admit(socket: net.Socket): void {
-    const secure = this.options.tls !== undefined;
+  /** False when the socket is turned away. */
+  private admit(socket: net.Socket): boolean {
     socket.on('error', ignore);
     if (this.sockets.size >= this.options.maxClients) {
       this.rejected += 1;
-      if (secure) socket.destroy();
-      else this.refuse(socket);
-      return;
+      if (this.options.tls === undefined) this.refuse(socket);
+      else socket.destroy();
+      return false;
     }
     this.accepted += 1;
     this.track(socket);
-    if (!secure) this.serve(socket);
+    return true;
   }
 
   private refuse(socket: net.Socket): void {
@@ -189,7 +190,7 @@ export class RespServer {
     });
   }
 
-  private serve(socket: net.Socket): void {
+  private serve({ socket, read }: ReadSocket): void {
     const { env, limits, nextConnectionId, open } = this.options;
     socket.on('error', ignore);
     const stream = new SocketStream(socket, env);
@@ -210,9 +211,9 @@ export class RespServer {
     this.live.add(connection);
     stream.drained = () => connection.drained();
     socket.on('timeout', () => connection.stuck());
-    socket.on('data', (chunk: Buffer) => connection.received(chunk));
     socket.on('end', () => connection.ended());
     socket.on('close', () => this.forget(connection));
+    read((chunk) => connection.received(chunk));
   }
 
   private forget(connection: Connection): void {
