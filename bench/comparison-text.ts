@@ -5,6 +5,7 @@ import {
   type LoadSpec,
   type Measured,
   type PeerFigures,
+  serverMicrosOf,
 } from './comparison.js';
 import { quantile } from './report.js';
 
@@ -29,7 +30,7 @@ function peerLine(peer: PeerFigures, ours: PeerFigures): string {
     `${Math.round(peer.perSecond)}/s`.padStart(10),
     isOurs ? ''.padEnd(14) : `  ours ${(ours.perSecond / peer.perSecond).toFixed(2)}x`.padEnd(14),
     `p50 ${peer.p50Ms.toFixed(2)} ms, p99 ${peer.p99Ms.toFixed(2)} ms`.padEnd(34),
-    `CPU: servers ${median((one) => one.serverCpu)}, generator ${median((one) => one.generatorCpu)}`,
+    `CPU: servers ${median((one) => one.serverCpu)} (${serverMicrosOf(peer).toFixed(1)} us a command), generator ${median((one) => one.generatorCpu)}`,
   ];
   return words.join('') + warnings(peer);
 }

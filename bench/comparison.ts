@@ -144,6 +144,14 @@ function figuresOf(peer: Peer, rounds: readonly Measured[]): PeerFigures {
   };
 }
 
+/** Processor time of all of the peer's processes for one command: the median of the rounds. */
+export function serverMicrosOf({ rounds }: Pick<PeerFigures, 'rounds'>): number {
+  return quantile(
+    rounds.map(({ serverCpu, perSecond }) => (serverCpu * 1e6) / perSecond),
+    0.5,
+  );
+}
+
 /** A generator that is busy for more than this share of a core bounds what can be seen. */
 const BUSY_CORES = 0.9;
 

@@ -1,7 +1,7 @@
 /** Processor time of the servers that are measured, and the wait until they use none. */
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { cpuMs } from '../test/cluster/processes.js';
+import { type CpuTimes, cpuMs, cpuTimes } from '../test/cluster/processes.js';
 
 /** Of all of them together. */
 const QUIET_CORES = 0.15;
@@ -10,6 +10,11 @@ const QUIET_CORES = 0.15;
 export function cpuOf(pids: readonly number[]): number {
   if (!existsSync('/proc/self/stat')) return Number.NaN;
   return pids.reduce((sum, pid) => sum + cpuMs(pid), 0);
+}
+
+/** A process's times since it began: of the thread that runs its event loop, and of all threads together. */
+export function threadTimes(pid: number): Readonly<Record<'main' | 'all', CpuTimes>> {
+  return { main: cpuTimes(`/proc/${pid}/task/${pid}/stat`), all: cpuTimes(`/proc/${pid}/stat`) };
 }
 
 /** Checkpoints, compactions, rewrites: what follows a load is not to be counted in the next. False after `msMax`. */

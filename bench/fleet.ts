@@ -4,12 +4,16 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { SECOND_RELEASE } from '../test/cluster/released-build.js';
 import { CeilingServer } from './peers/ceiling.js';
 import { EtcdServers } from './peers/etcd.js';
+import { KvrocksServers } from './peers/kvrocks.js';
 import { NotHere, type Peer, type Servers } from './peers/peer.js';
 import { RedisServers } from './peers/redis.js';
 import { ReleasedServers } from './peers/released.js';
 import { type TalusOptions, TalusServers } from './peers/talus.js';
+
+const SECOND_RELEASE_DEFAULTS: TalusOptions = { slots: 16, nodes: 3, leaders: 'spread' };
 
 export class Fleet {
   readonly talus: TalusServers;
@@ -23,7 +27,9 @@ export class Fleet {
     this.talus = new TalusServers(options);
     this.servers = [
       this.talus,
-      new ReleasedServers(options),
+      new ReleasedServers('released', undefined, options),
+      new ReleasedServers(SECOND_RELEASE, SECOND_RELEASE, SECOND_RELEASE_DEFAULTS),
+      new KvrocksServers(this.folder),
       new RedisServers(this.folder, 'always'),
       new RedisServers(this.folder, 'everysec'),
       new EtcdServers(this.folder),

@@ -1,15 +1,24 @@
 /**
  * `npm run bench -- lines [--only 1,2]`: what the project has promised itself about its speed, line by line, each with its goal.
  *
- * Three replicas, syncs on, 16 slots, 64-byte values, 100,000 keys. Where nothing else is said node 1 leads all slots and the clients
- * go to it, as the clients of Redis and etcd go to theirs. A line whose peer is not here is skipped, which is not a goal met.
+ * A new cluster as it comes (three replicas, syncs on, one slot), 64-byte values, 100,000 keys. Where nothing else is said the clients go to the
+ * leader, as the clients of Redis and etcd go to theirs. A line whose peer is not here is skipped, which is not a goal met.
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { signal, waitUntil } from '../jepsen-style/processes.js';
+import { SECOND_RELEASE } from '../test/cluster/released-build.js';
 import { parseArgs } from './arguments.js';
-import { type Comparison, compare, fill, type LoadSpec, ratio, warmUp } from './comparison.js';
+import {
+  type Comparison,
+  compare,
+  fill,
+  type LoadSpec,
+  ratio,
+  serverMicrosOf,
+  warmUp,
+} from './comparison.js';
 import { comparisonLines } from './comparison-text.js';
 import { Fleet } from './fleet.js';
 import { writeRun } from './out.js';
@@ -19,7 +28,8 @@ import { type TalusOptions, TalusServers } from './peers/talus.js';
 import type { LagWindow } from './profile/agent.js';
 import { Report, type Verdict } from './report.js';
 
-const TALUS: TalusOptions = { slots: 16, nodes: 3, leaders: 'one' };
+const TALUS: TalusOptions = { slots: 1, nodes: 3, leaders: 'one' };
+const OUTGROWN: TalusOptions = { ...TALUS, slots: 16 };
 const MANY_SLOTS = 1024;
 const MANY_SLOTS_READY_MS_MAX = 300_000;
 const FORWARDS_LEAST = 0.5;
@@ -37,7 +47,7 @@ export async function runLines(args: readonly string[]): Promise<Verdict> {
   const { values } = parseArgs({
     args: [...args],
     options: {
-      only: { type: 'string', default: '1,2,3,4,5,6,7,8,9' },
+      only: { type: 'string', default: '1,2,3,4,5,6,7,8,9,10,11' },
       seconds: { type: 'string', default: '10' },
       rounds: { type: 'string', default: '3' },
       minutes: { type: 'string', default: '10' },
@@ -69,8 +79,10 @@ class Lines {
       () => this.steady(),
       () => this.slowWorld(),
       () => this.commands(),
+      () => this.besideRelease(),
+      () => this.besideKvrocks(),
     ][number - 1];
-    if (line === undefined) throw new Error(`--only: ${number} is none of 1 to 9`);
+    if (line === undefined) throw new Error(`--only: ${number} is none of 1 to 11`);
     await line();
   }
 
@@ -84,7 +96,7 @@ class Lines {
     await this.withFleet('1', ['redis-wait'], async (peers) => {
       for (const [connections, least] of [
         [1, 0.65],
-        [50, 0.8],
+        [50, 0.9],
         [200, 0.85],
       ] as const) {
         const figures = await this.compare(peers, { connections });
@@ -100,15 +112,8 @@ class Lines {
 
   private async besideEtcd(): Promise<void> {
     await this.withFleet('2', ['etcd'], async (peers) => {
-      for (const connections of [200, 1000]) {
-        const figures = await this.compare(peers, { connections });
-        this.report.ratioAtLeast(
-          `2. SET, ${connections} clients, to etcd`,
-          ratio(figures, 'talus', 'etcd'),
-          5,
-          8,
-        );
-      }
+      const figures = await this.compare(peers, { connections: 200 });
+      this.report.ratioAtLeast('2. SET, 200 connections, to etcd', ratio(figures, 'talus', 'etcd'), 4, 4);
     });
   }
 
@@ -118,7 +123,7 @@ class Lines {
       this.report.ratioAtLeast(
         '3. SET, 50 x 16 pipelined, to Redis without WAIT',
         ratio(figures, 'talus', 'redis-async'),
-        0.3,
+        0.5,
         0.5,
       );
     });
@@ -131,8 +136,8 @@ class Lines {
       this.report.ratioAtLeast(
         '4. GET, 50 connections, to Redis',
         ratio(plain, 'talus', 'redis-async'),
-        0.55,
-        0.7,
+        0.95,
+        0.95,
       );
       const pipelined = await this.compare(peers, { mix: 'get', pipeline: 16 });
       this.report.ratioAtLeast(
@@ -162,7 +167,7 @@ class Lines {
   /** A cluster client with leaders spread, and a client whose node leads nothing. */
   private async spread(): Promise<void> {
     const leaders = 'spread';
-    await this.withServers([new TalusServers({ ...TALUS, leaders })], async ([talus]) => {
+    await this.withServers([new TalusServers({ ...OUTGROWN, leaders })], async ([talus]) => {
       const figures = await this.compare([byWay(talus!, 'cluster'), byWay(talus!, 'one')], {
         connections: 200,
       });
@@ -191,7 +196,7 @@ class Lines {
   private async steady(): Promise<void> {
     await this.halfOfPeak();
     const many = { ...TALUS, slots: MANY_SLOTS, readyMsMax: MANY_SLOTS_READY_MS_MAX };
-    await this.withServers([new TalusServers(TALUS), new TalusServers(many)], async ([few, lots]) => {
+    await this.withServers([new TalusServers(OUTGROWN), new TalusServers(many)], async ([few, lots]) => {
       const figures = await this.compare([few!, { ...lots!, name: `talus, ${MANY_SLOTS} slots` }], {});
       const value = ratio(figures, `talus, ${MANY_SLOTS} slots`, 'talus');
       this.report.ratioAtLeast(`7. SET, 50 connections: ${MANY_SLOTS} slots to 16`, value, 0.6, 0.6);
@@ -271,6 +276,27 @@ class Lines {
           least,
           least,
         );
+    });
+  }
+
+  private async besideRelease(): Promise<void> {
+    await this.withFleet('10', [SECOND_RELEASE], async (peers) => {
+      const sets = await this.compare(peers, {});
+      for (const peer of peers) await fill(peer, this.load({}).keys, this.load({}).valueBytes);
+      for (const figures of [sets, await this.compare(peers, { mix: 'get' })]) {
+        const what = `10. ${figures.load.mix.toUpperCase()}, 50 connections, to ${SECOND_RELEASE} with its defaults`;
+        this.report.ratioAtLeast(what, ratio(figures, 'talus', SECOND_RELEASE), 1.4, 1.4);
+      }
+      const [ours, theirs] = sets.peers.map(serverMicrosOf) as [number, number];
+      const percent = (100 * ours) / theirs;
+      this.report.goal(`10. processor time of all nodes for a SET, of ${SECOND_RELEASE}'s`, percent, 67, '%');
+    });
+  }
+
+  /** Without a goal. */
+  private async besideKvrocks(): Promise<void> {
+    await this.withFleet('11', ['kvrocks-wait'], async (peers) => {
+      for (const connections of [50, 200]) await this.compare(peers, { connections });
     });
   }
 

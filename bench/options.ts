@@ -11,6 +11,8 @@ export const PEERS = [
   'ceiling',
   'talus-async',
   'released',
+  '859279b',
+  'kvrocks-wait',
 ] as const;
 
 export interface PeersOptions {
@@ -43,7 +45,7 @@ export function peersOptionsOf(args: readonly string[]): PeersOptions {
       pipeline: { type: 'string', default: '1,16' },
       value: { type: 'string', default: '64' },
       mix: { type: 'string', default: 'set' },
-      slots: { type: 'string', default: '16' },
+      slots: { type: 'string', default: '1' },
       nodes: { type: 'string', default: '3' },
       hosts: { type: 'string' },
       via: { type: 'string', default: 'one' },

@@ -1,9 +1,9 @@
 /**
  * `npm run bench -- profile --load set50`: where a command's time goes, node by node, under a load of the bench's own.
  *
- * The shipped build, with an agent loaded into each node (profile/agent.ts): one window for the processor, with what the nodes count
- * of themselves meanwhile (syncs, entries a batch, messages), and one for allocations. Sampling costs a little; figures of speed are
- * taken elsewhere. The raw profiles stay in `bench/out/` for Chrome's or VS Code's viewers.
+ * First the processor time of each node as the operating system counts it, without a profiler. Then two windows of an agent that is loaded into
+ * each node (profile/agent.ts): one for the processor, with what the nodes count of themselves meanwhile (syncs, entries a batch, messages), and
+ * one for allocations. Sampling costs a little; figures of speed are taken elsewhere. The raw profiles stay in `bench/out/` for Chrome's or VS Code's viewers.
  */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,6 +12,7 @@ import { signal, waitUntil } from '../jepsen-style/processes.js';
 import { packageRoot } from '../src/rpc/package-root.js';
 import { parseArgs } from './arguments.js';
 import { fill } from './comparison.js';
+import { threadTimes } from './cpu.js';
 import { commandsOfMix } from './load/commands.js';
 import type { LoadPlan, LoadResult } from './load/plan.js';
 import { runLoad } from './load/run.js';
@@ -68,6 +69,7 @@ export async function runProfile(args: readonly string[]): Promise<Verdict> {
     const plan = await planOf(options, peer);
     if (plan.mix !== 'set') await fill(peer, KEYS, plan.valueBytes);
     await runLoad({ ...plan, seconds: WARM_SECONDS });
+    await tellProcessorTime(report, servers, plan);
     await profileOnce(report, servers, plan, folder);
   } finally {
     await servers.stop();
@@ -82,7 +84,7 @@ function optionsOf(args: readonly string[]): Options {
     options: {
       load: { type: 'string', default: 'set50' },
       seconds: { type: 'string', default: '5' },
-      slots: { type: 'string', default: '16' },
+      slots: { type: 'string', default: '1' },
       via: { type: 'string', default: 'one' },
       value: { type: 'string', default: '64' },
     },
@@ -107,6 +109,42 @@ async function planOf({ load, seconds, via, value }: Options, peer: Peer): Promi
     connections: Number(connections),
     pipeline: Number(pipeline),
   };
+}
+
+async function tellProcessorTime(report: Report, { cluster }: TalusServers, plan: LoadPlan): Promise<void> {
+  if (!existsSync('/proc/self/stat')) return report.skipped('processor time: this system has no /proc');
+  const nodes = cluster.addresses.map((_, at) => at + 1);
+  const sample = () =>
+    Promise.all(
+      nodes.map(async (node) => ({
+        ...threadTimes(cluster.pidOf(`node-${node}`)),
+        requests: await cluster.metric(node, 'talus_requests_total'),
+        slotsLed: await cluster.metric(node, 'talus_slots_led'),
+      })),
+    );
+  const before = await sample();
+  await runLoad({ ...plan, warmSeconds: 0 });
+  const after = await sample();
+  const commands = after.reduce((sum, { requests }, at) => sum + requests - before[at]!.requests, 0);
+  const micros = after.map((now, at) =>
+    (['main', 'all'] as const).flatMap((threads) => {
+      const systemMs = now[threads].systemMs - before[at]![threads].systemMs;
+      const userMs = now[threads].userMs - before[at]![threads].userMs;
+      return [userMs + systemMs, systemMs].map((ms) => (ms * 1000) / commands);
+    }),
+  );
+  const row = (name: string, cells: readonly (number | string)[]): void =>
+    report.line(
+      name.padEnd(30) +
+        cells.map((cell) => (typeof cell === 'number' ? cell.toFixed(1) : cell).padStart(14)).join(''),
+    );
+  row('processor time, us a command', ['main thread', 'of it system', 'all threads', 'of it system']);
+  for (const [at, cells] of micros.entries())
+    row(`node-${at + 1}, ${after[at]!.slotsLed > 0 ? 'leads' : 'follows'}`, cells);
+  row(
+    'all nodes',
+    micros.reduce((sums, cells) => sums.map((sum, column) => sum + cells[column]!)),
+  );
 }
 
 async function profileOnce(

@@ -65,15 +65,18 @@ export class RedisServers implements Servers {
         await Child.start('redis-server', args, (said) => said.includes('Ready to accept connections')),
       );
     }
-    if (!(await waitUntil(() => this.areLinked(), LINKED_MS_MAX, 200)))
-      throw new Error(`redis: the replicas are not linked after ${LINKED_MS_MAX} ms`);
+    await untilReplicated(this.port, new RegExp(`(state=online[^]*){${REPLICAS}}`));
   }
+}
 
-  private async areLinked(): Promise<boolean> {
-    const client = await RespClient.connect({ host: '127.0.0.1', port: this.port }, 5000);
+/** Waits until what the primary says of its replicas in INFO matches. */
+export async function untilReplicated(port: number, linked: RegExp): Promise<void> {
+  const isLinked = async (): Promise<boolean> => {
+    const client = await RespClient.connect({ host: '127.0.0.1', port }, 5000);
     const outcome = await client.call('INFO', 'replication');
     client.close();
-    const text = outcome.kind === 'ok' && outcome.reply.kind === 'bulk' ? outcome.reply.text : '';
-    return (text.match(/state=online/g)?.length ?? 0) === REPLICAS;
-  }
+    return outcome.kind === 'ok' && outcome.reply.kind === 'bulk' && linked.test(outcome.reply.text);
+  };
+  if (!(await waitUntil(isLinked, LINKED_MS_MAX, 200)))
+    throw new Error(`the replicas of port ${port} are not linked after ${LINKED_MS_MAX} ms`);
 }

@@ -1,5 +1,5 @@
 /**
- * Talus as it was first released, built from the repository's own history: what today's build may not fall far behind.
+ * A released Talus, built from the repository's own history: today's build may not fall behind it.
  */
 import { buildReleased, type ReleasedBuild } from '../../test/cluster/released-build.js';
 import { NotHere, type Peer, type Servers } from './peer.js';
@@ -9,11 +9,15 @@ export class ReleasedServers implements Servers {
   private build: ReleasedBuild | undefined;
   private servers: TalusServers | undefined;
 
-  constructor(private readonly options: TalusOptions) {}
+  constructor(
+    private readonly name: string,
+    private readonly commit: string | undefined,
+    private readonly options: TalusOptions,
+  ) {}
 
   async peer(name: string): Promise<Peer | undefined> {
-    if (name !== 'released') return undefined;
-    this.build ??= buildReleased();
+    if (name !== this.name) return undefined;
+    this.build ??= buildReleased(this.commit);
     if (this.build === undefined) throw new NotHere('the history here does not go back to the release');
     this.servers ??= new TalusServers({ ...this.options, program: this.build.program });
     const peer = await this.servers.peer('talus');

@@ -9,17 +9,14 @@ import type { HeapProfiler, Profiler } from 'node:inspector';
 /** The first that fits; on a path below `src/`, a package's name, or a module of Node. */
 const STAGES: readonly (readonly [pattern: RegExp, stage: string])[] = [
   [/^resp\//, 'RESP: parse, order, encode'],
-  [/^node\/clients\/(session|access|client-line|current-table)/, "session: gate, replies' order"],
-  [/^node\/clients\//, 'routing and forwarding'],
-  [
-    /^slot\/(slot|serving|requests|lanes|entry|stamp|proposals|pump|reads|stall-timeout)/,
-    'slot: propose, turn, answer',
-  ],
+  [/^node\/clients\//, "session: gate, replies' order"],
+  [/^node\/(routing|units)\//, 'routing and forwarding'],
+  [/^slot\/(slot|serving|pump|requests\/|model\/(entry|stamp))/, 'slot: propose, turn, answer'],
   [/^slot\/checkpoint|^slot\/state\/dirty|^storage\/engine|npm:.*level/, 'checkpoint and engine'],
   [/^slot\/|^commands\//, 'apply: handlers, records, pool'],
   [/^raft\//, 'Raft'],
   [/^storage\//, 'binlog'],
-  [/^rpc\/|^node\/outbox|npm:@grpc|npm:protobufjs|http2/, 'peers: codec, gRPC, HTTP/2'],
+  [/^rpc\/|^node\/peers\/|npm:@grpc|npm:protobufjs|http2/, 'peers: codec, gRPC, HTTP/2'],
   [/^node\//, 'node: the rest'],
   [/^node:(net|internal\/stream|internal\/streams|stream)/, 'sockets of clients, in Node'],
   [/^node:(fs|internal\/fs)/, 'files, in Node'],

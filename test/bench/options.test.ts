@@ -7,7 +7,7 @@ test('without options: the default peers, loads and rounds, clients at the node 
   const options = peersOptionsOf([]);
   assert.deepEqual(options.peers, ['redis-wait', 'redis-async', 'etcd', 'ceiling']);
   assert.deepEqual([options.conns, options.pipeline, options.mix], [[1, 50, 200], [1, 16], ['set']]);
-  assert.deepEqual([options.seconds, options.rounds, options.slots, options.value], [10, 3, 16, 64]);
+  assert.deepEqual([options.seconds, options.rounds, options.slots, options.value], [10, 3, 1, 64]);
   assert.deepEqual([options.via, options.leaders, options.rate], ['one', 'one', undefined]);
 });
 

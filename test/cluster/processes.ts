@@ -52,12 +52,24 @@ export function residentBytes(pid: number): number {
 /** The kernel's unit of processor time in /proc, on every Linux that Node runs on. */
 const TICKS_PER_SECOND = 100;
 
+export interface CpuTimes {
+  readonly userMs: number;
+  readonly systemMs: number;
+}
+
 /** Processor time that the process has used, in user and in system mode. */
 export function cpuMs(pid: number): number {
-  const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
+  const { userMs, systemMs } = cpuTimes(`/proc/${pid}/stat`);
+  return userMs + systemMs;
+}
+
+/** Reads the `stat` file of a process or a thread. */
+export function cpuTimes(file: string): CpuTimes {
+  const stat = readFileSync(file, 'utf8');
   // Field 2 is a name in brackets and may hold blanks; utime and stime are fields 14 and 15.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  return ((Number(fields[11]) + Number(fields[12])) * 1000) / TICKS_PER_SECOND;
+  const msOf = (ticks: string | undefined): number => (Number(ticks) * 1000) / TICKS_PER_SECOND;
+  return { userMs: msOf(fields[11]), systemMs: msOf(fields[12]) };
 }
 
 function commandLine(pid: number): string {

@@ -1,5 +1,5 @@
 /**
- * The first released version, built from the repository's own history, to run beside today's.
+ * A released version, built from the repository's own history, to run beside today's.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
@@ -7,7 +7,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { packageRoot } from '../../jepsen-style/processes.js';
 
-const RELEASED = '1ff0f60';
+const FIRST_RELEASE = '1ff0f60';
+export const SECOND_RELEASE = '859279b';
 
 export interface ReleasedBuild {
   /** Its `bin/talus.js`. */
@@ -16,13 +17,13 @@ export interface ReleasedBuild {
 }
 
 /** Undefined where the history doesn't reach so far: a shallow clone, or no repository at all. */
-export function buildReleased(): ReleasedBuild | undefined {
+export function buildReleased(commit: string = FIRST_RELEASE): ReleasedBuild | undefined {
   const root = packageRoot();
   const git = (...words: string[]) =>
     execFileSync('git', ['-C', root, ...words], { stdio: ['ignore', 'pipe', 'ignore'], maxBuffer: 1 << 28 });
   let archive: Buffer;
   try {
-    archive = git('archive', RELEASED);
+    archive = git('archive', commit);
   } catch {
     return undefined;
   }
