@@ -257,6 +257,8 @@ export class SlotState {
     this.pages.thaw();
     if (frozen.stateId !== this.stateId) return;
     for (const written of frozen.cachedRecords) {
+      // Most writes change no expiry, and then the lookup would change nothing.
+      if (written.record !== undefined && written.storedExpireAtMs === dueOf(written.record)) continue;
       const current = this.cachedRecords.get(written.name);
       if (current === undefined) continue;
       current.storedExpireAtMs = dueOf(written.record);
