@@ -1,17 +1,17 @@
 /**
  * Access to tables: passwords are checked against the topology's scrypt hashes.
  *
- * scrypt is slow on purpose. So a verdict is remembered (by a keyed digest, never by the password itself), equal questions that
- * come at once share one computation, and few run at a time: beyond that a client waits its turn, and guessing stays slow.
+ * scrypt is slow on purpose. So a verdict is remembered (by a keyed digest, never by the password itself), identical concurrent checks share one
+ * computation, and few run at a time: beyond that a client waits its turn, and guessing stays slow.
  */
 import { createHmac, randomBytes } from 'node:crypto';
 import type { TableInfo } from '../../cluster/topology.js';
 import { verifyPassword } from '../../password.js';
 
 const CHECKS_AT_ONCE_MAX = 2;
-/** Different questions. Each takes a tenth of a second or two, so who comes last waits for seconds and not for minutes. */
+/** Distinct checks that may queue. Each takes 0.1 to 0.2 s, so the last one waits for seconds, not minutes. */
 const CHECKS_WAITING_MAX = 100;
-/** Right and wrong passwords that are remembered, so many of each: guesses must not push out what is right. */
+/** Size of each of the two caches. Right and wrong passwords are kept apart, so that guesses can't evict right ones. */
 const VERDICTS_MAX = 1000;
 
 /** undefined: too many checks wait already; try later. */
@@ -25,7 +25,7 @@ export class Access {
   private running = 0;
   private readonly waiting: (() => void)[] = [];
 
-  /** A table without a password is opened by none: that none is needed there is the caller's to know. */
+  /** False for a table without a password: the caller must handle that case. */
   async verify({ passwordHash, olderPasswordHash }: TableInfo, password: Buffer): Promise<Verdict> {
     let isRight = passwordHash !== undefined && (await this.check(passwordHash, password));
     if (isRight === false && olderPasswordHash !== undefined)
@@ -48,7 +48,7 @@ export class Access {
   private async compute(hash: string, password: Buffer, digest: string): Promise<Verdict> {
     if (this.running < CHECKS_AT_ONCE_MAX) this.running++;
     else if (this.waiting.length >= CHECKS_WAITING_MAX) return undefined;
-    // Whoever ends hands its turn over, so that nobody slips in between.
+    // A finished check hands its turn directly to the next one, so that no new check jumps the queue.
     else await new Promise<void>((resolve) => this.waiting.push(resolve));
     try {
       const ok = await verifyPassword(password.toString('utf8'), hash);

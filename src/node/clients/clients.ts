@@ -1,6 +1,4 @@
-/**
- * The clients that are connected to this node, for those who ask about others: CLIENT LIST, KILL, PAUSE.
- */
+/** The clients connected to this node, for the commands that concern other clients: CLIENT LIST, KILL, PAUSE. */
 import type { Asker, ClientsView, ClientView } from '../../commands/server/inside.js';
 import type { Env } from '../../env.js';
 import { type ClientFacts, clientLine } from '../measures/client-line.js';
@@ -26,7 +24,7 @@ export class Clients implements ClientsView {
     this.monitors = new Monitors(() => env.wallMs(), monitorsChanged);
   }
 
-  /** When what a client does now began, by the clock that all clients' times are told by. */
+  /** A recent reading of the clock that all clients' timestamps use. */
   latelyMs(): number {
     return this.env.latelyMs();
   }
@@ -44,14 +42,14 @@ export class Clients implements ClientsView {
     return this.connected.get(id);
   }
 
-  /** Clients that stand still until something happens elsewhere. */
+  /** Number of clients that are blocked or paused. */
   get waiting(): number {
     let waiting = this.pause.waiting;
     for (const { blocked } of this.connected.values()) if (blocked.isWaiting) waiting++;
     return waiting;
   }
 
-  /** How many keys clients wait for, and of these, how many also to be removed. */
+  /** Number of keys on which clients are blocked; `orGone` counts those whose deletion also ends a call. */
   get keysWaitedFor(): { readonly all: number; readonly orGone: number } {
     const all = new Set<string>();
     const orGone = new Set<string>();
@@ -65,7 +63,7 @@ export class Clients implements ClientsView {
     return { all: all.size, orGone: orGone.size };
   }
 
-  /** All but those that only look on. */
+  /** All clients but those in MONITOR mode. */
   private *served(): Iterable<ClientFacts> {
     for (const client of this.connected.values()) if (!this.monitors.has(client.connection)) yield client;
   }
@@ -77,7 +75,7 @@ export class Clients implements ClientsView {
     return bytes;
   }
 
-  /** The most that one of them has sent and not been heard with, and the most that one has not read. */
+  /** The largest input buffer and the largest output buffer among all clients, in bytes. */
   get largestBuffers(): { readonly input: number; readonly output: number } {
     const largest = { input: 0, output: 0 };
     for (const { connection } of this.connected.values()) {
@@ -94,7 +92,7 @@ export class Clients implements ClientsView {
       .map((client) => this.viewOf(client, asker.id));
   }
 
-  /** Users that are gone have no connections either, and nobody listens to what was taken from him. What was asked before is answered. */
+  /** Closes, after their pending replies, the connections whose user was deleted or has lost the right to a channel that they listen to. */
   closeStrangers(): void {
     for (const { current, connection, channels } of this.connected.values())
       if (current.isNobody || (channels.isListening && !current.mayHear(channels.heard)))

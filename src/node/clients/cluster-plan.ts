@@ -1,7 +1,7 @@
 /**
  * Where a command goes that came in on the cluster port, as Redis Cluster clients expect it: keys share one hash slot, a key
- * led elsewhere is answered MOVED, and commands without keys speak of the slots led here. A node that CLUSTER SLOTS shows as a replica
- * has all that its master has, and answers so.
+ * led elsewhere is answered MOVED, and commands without keys cover the slots led here. A node that CLUSTER SLOTS shows as a replica
+ * covers all slots, as its master does, and refuses such commands if they write.
  */
 import type { TableInfo } from '../../cluster/topology.js';
 import { isWrite, type Request } from '../../commands/table.js';
@@ -32,7 +32,7 @@ export function clusterPlan(
   const hash = keys[0] === undefined ? undefined : hash14(keys[0]);
   if (keys.some((key) => hash14(key) !== hash)) return { kind: 'crossSlot' };
   const plan = planOf(request, table);
-  // Scripts are those of the whole table, whichever node is asked.
+  // Script commands apply to the whole table, whichever node is asked.
   if (plan.kind === 'parts' && row.group !== 'scripting') {
     if (isWrite(row) && isReplica(node, table)) return { redirect: READ_ONLY };
     const isHere = slotsHere(node, table);
@@ -47,13 +47,13 @@ export function clusterPlan(
   return place === undefined ? plan : { redirect: error(`MOVED ${hash} ${place.host}:${place.clusterPort}`) };
 }
 
-/** The slots of which this node speaks where no key is named. */
+/** The slots that a command without keys covers on this node's cluster port. */
 export function slotsHere(node: Place, table: TableInfo): (slot: number) => boolean {
   if (isReplica(node, table)) return () => true;
   return (slot) => node.leaders.of(table.groups[slot]!.groupId)?.nodeId === node.nodeId;
 }
 
-/** One other node leads all of the table, and this one follows it in all: as CLUSTER SLOTS shows it (commands/server/cluster.ts). */
+/** Whether CLUSTER SLOTS shows this node as a replica: one other node leads all slots, and this one has a replica of each. */
 function isReplica(node: Place, { groups }: TableInfo): boolean {
   const master = node.leaders.of(groups[0]!.groupId)?.nodeId;
   return (

@@ -1,6 +1,4 @@
-/**
- * A table as CLUSTER commands describe it: who leads and follows which of the 16,384 hash slots, and where they listen.
- */
+/** A table as CLUSTER commands describe it: which nodes lead and follow which of the 16,384 hash slots, and where they listen. */
 import { createHash } from 'node:crypto';
 import type { TableInfo } from '../../cluster/topology.js';
 import { type Args, CommandError, type CommandRow } from '../../commands/command.js';
@@ -25,10 +23,10 @@ interface ViewHost {
 
 type RunOnSlot = (slot: number, row: CommandRow, argv: Args) => Promise<Reply>;
 
-/** Less than clients wait for CLUSTER SLOTS: ioredis gives it a second. */
+/** How long to wait for unknown leaders. Less than clients wait for CLUSTER SLOTS: ioredis allows a second. */
 const LEADERS_ASKED_MS = 500;
 const POSITIONS_PER_HASH = 4294967296;
-/** `run` says that there is none. */
+/** Placeholder for a missing table; `run` then answers the error. */
 const NO_TABLE: Slots = { slots: 1, groups: [] };
 
 /** Forty hex digits that stay the same for a node's life. */
@@ -80,7 +78,7 @@ function rangesOf(host: ViewHost, table: TableInfo): ClusterRangeView[] {
   return ranges.sort((one, other) => one.first - other.first);
 }
 
-/** Any node takes any key: so each gets as many hash slots as others. */
+/** Ranges for a table by range, where any node serves any key: the hash slots are divided evenly among the reachable nodes. */
 function shares(host: ViewHost): ClusterRangeView[] {
   const nodes = host
     .topology()
@@ -103,7 +101,7 @@ async function countKeys(
   return counts;
 }
 
-/** Keys of these hash slots, slot by slot; of a table by range all are looked at. */
+/** The keys of these hash slots, in batches. A table by range has to be scanned whole. */
 async function* keysOf(
   first: number,
   last: number,
@@ -123,7 +121,7 @@ async function* keysOf(
   }
 }
 
-/** Walks a slot from there on, and up to a hash slot if it has them in that order. */
+/** Scans a slot from cursor `start`; in a table by hash it stops after hash slot `last`. */
 async function* keysFrom(
   start: Buffer,
   slot: number,
@@ -151,7 +149,7 @@ const [SCAN, COUNT, MOST, ENDED] = ['scan', 'count', '10000', '0'].map((word) =>
   Buffer,
 ];
 
-/** To the slot of its first key. */
+/** Runs a command on the slot of its first key. */
 function askOne(argv: Args, table: Slots, run: RunOnSlot): Promise<Reply> {
   const request = gate(argv);
   if (request.kind === 'refused') return Promise.resolve(request.reply);

@@ -1,12 +1,12 @@
 /**
- * Which table a connection speaks of, and which tables its passwords have opened.
+ * Which table a connection has selected, and which tables its passwords have opened.
  *
  * - Only its own password opens a table. One that was refused is forgotten at once; one that was right is tried again on the tables
  *   that the connection selects later, if it was given for the default user.
  * - A SELECT that fails leaves the connection without a table until one succeeds. Clients carry on after an error, and what they
  *   write, or flush, is not meant for the table that they wanted to leave.
- * - A user that an operator made (ACL SETUSER) uses the tables that its rules name, or databases and tables without a password. Other
- *   passwords that were shown before count no more.
+ * - A user that an operator made (ACL SETUSER) uses the tables that its rules name, or databases and tables without a password. Passwords that
+ *   the connection gave earlier no longer count.
  * - Tables are known by id: one made again under the name of a dropped one is another table.
  */
 import { databaseNumber } from '../../cluster/databases.js';
@@ -45,29 +45,29 @@ export class CurrentTable implements Standing {
   private tableId = DEFAULT_TABLE_ID;
   private selectFailed = false;
   private readonly opened = new Set<number>();
-  /** The default user's password, as it was shown and found right. */
+  /** The default user's password, once verified. It is tried on tables that are selected later. */
   private shown: Buffer | undefined;
-  /** The connection's user, unless it is a table's own. */
+  /** The name of the connection's ACL user; undefined for the default user and for a table's owner. */
   private named: string | undefined;
-  /** It came while the default user was on: who is there stays. */
+  /** Whether tables without a password are open to the connection. It stays true if the default user is turned off later. */
   private isAdmitted: boolean;
 
   constructor(
     private readonly host: TableHost,
-    /** The connection may do more now, or less. */
+    /** Called when the connection's rights may have changed. */
     private readonly permissionChanged: () => void,
   ) {
     this.isAdmitted = host.users.isDefaultOn;
   }
 
-  /** undefined: commands on data are answered with `absence`. */
+  /** The selected table; if undefined, commands on data are answered with `absence`. */
   get info(): TableInfo | undefined {
     return this.selectFailed ? undefined : this.selected;
   }
 
   readonly isByRange = (): boolean => this.info?.by === 'range';
 
-  /** Redis' databases are emptied together, as far as the connection may open them; a table that has a name stands alone. */
+  /** The tables that FLUSHALL covers: all numbered databases that the connection may use or, in a named table, only that one. */
   get neighbours(): readonly TableInfo[] {
     const { info } = this;
     if (info === undefined) return [];
@@ -82,19 +82,19 @@ export class CurrentTable implements Standing {
     return info && databaseNumber(info);
   }
 
-  /** As CLIENT LIST shows it: a table that has a name is its owner's. */
+  /** The user name that CLIENT LIST shows. A named table's owner has the table's name. */
   get user(): string {
     if (this.named !== undefined) return this.named;
     const { info } = this;
     return info === undefined || databaseNumber(info) !== undefined ? DEFAULT_USER : info.name;
   }
 
-  /** Its number, or the id of a table that has a name. */
+  /** The database number, or the table id for a named table. */
   get databaseId(): number {
     return this.number ?? this.info?.tableId ?? 0;
   }
 
-  /** Whoever may be the default user. */
+  /** Whether the connection may use table `default`, or is an ACL user without a list of tables. */
   get isOperator(): boolean {
     if (this.named !== undefined) return this.users.all.get(this.named)?.tables === undefined;
     const home = this.host.topology().tableById(DEFAULT_TABLE_ID);
@@ -110,7 +110,7 @@ export class CurrentTable implements Standing {
     return this.host.users;
   }
 
-  /** Its user has been removed. */
+  /** Whether the connection's ACL user has been deleted. */
   get isNobody(): boolean {
     return this.named !== undefined && !this.users.all.has(this.named);
   }
@@ -125,7 +125,7 @@ export class CurrentTable implements Standing {
     return table === undefined ? /^\d+$/.test(name) : this.mayUse(table);
   }
 
-  /** The selected table may have been taken from the user since. */
+  /** Whether the user may still use the selected table: the right may have been revoked since. */
   get mayStay(): boolean {
     const { info } = this;
     return this.named === undefined || info === undefined || this.mayUse(info);
@@ -136,12 +136,12 @@ export class CurrentTable implements Standing {
     return this.tableId === DEFAULT_TABLE_ID ? STARTING : DROPPED;
   }
 
-  /** May this connection ask for anything but to be let in? */
+  /** Whether the connection is authenticated, and so may send more than the commands that log in. */
   get isOpen(): boolean {
     if (this.named !== undefined) return true;
     const table = this.selected;
-    // While the topology is not known a connection is trusted only where no table asks for a password; who has moved to a
-    // table that is dropped by now was let in, and is to hear of it.
+    // While the topology is not known, a connection is trusted only if no table has a password. A connection whose table was dropped had been let
+    // in, and must get the error that says so.
     if (table === undefined) return this.tableId !== DEFAULT_TABLE_ID || this.guardedTables().length === 0;
     return this.mayUse(table);
   }
@@ -176,14 +176,14 @@ export class CurrentTable implements Standing {
     this.isAdmitted ||= isDefaultOn;
     const isDefault = table.tableId === DEFAULT_TABLE_ID;
     this.shown = isDefault && table.passwordHash !== undefined ? Buffer.from(password) : undefined;
-    // A client that shows its password again, because it was changed, stays in its database.
+    // A client that authenticates again, as after a password change, stays in its database.
     const isOwn = table.tableId === this.tableId || (isDefault && this.isInDatabase);
     if (!isOwn) return this.moveTo(table);
     this.permissionChanged();
     return OK;
   }
 
-  /** It stays where it is, if it may. */
+  /** Switches to an ACL user. The connection keeps its table if that user may use it. */
   private become({ name, tables }: UserInfo): Reply {
     this.named = name;
     this.opened.clear();
@@ -204,7 +204,7 @@ export class CurrentTable implements Standing {
 
   /** `word`: a number or a name. Answers at once unless a password is to be checked. */
   select(word: string): Reply | Promise<Reply> {
-    // However it fails; success takes it back.
+    // Deselect first, so that any failure leaves no table selected.
     this.leave();
     const enter = (found: TableInfo | Reply): Reply => ('kind' in found ? found : this.moveTo(found));
     const found = this.find(word);
@@ -221,7 +221,7 @@ export class CurrentTable implements Standing {
     return this.mayUse(table) ? table : this.open(table);
   }
 
-  /** Redis' databases are there without being made: so these are made when they are first selected. */
+  /** Redis' databases exist without being created, so a numbered database is created when it is first selected. */
   private findNew(word: string): Found | Promise<Found> {
     if (!/^\d+$/.test(word)) return error('ERR invalid DB index');
     const number = Number(word);
@@ -243,7 +243,7 @@ export class CurrentTable implements Standing {
     return table;
   }
 
-  /** Table default is open to all, but the password may be that of a table which the client selects next. */
+  /** AUTH while table `default` has no password: the password may be that of a table which the client selects next. */
   private async authenticateForLater(password: Buffer): Promise<Reply> {
     for (const table of this.guardedTables()) {
       const isRight = await this.host.access.verify(table, password);
@@ -279,7 +279,7 @@ export class CurrentTable implements Standing {
     return OK;
   }
 
-  /** One of the default user's. */
+  /** Whether the selected table is a numbered database. */
   private get isInDatabase(): boolean {
     const { selected } = this;
     return selected !== undefined && databaseNumber(selected) !== undefined;
@@ -294,7 +294,7 @@ export class CurrentTable implements Standing {
   }
 }
 
-/** As rules name it: database 0 is `0`. */
+/** A table's name in ACL rules: database 0 is `0`. */
 function nameOf(table: TableInfo): string {
   return String(databaseNumber(table) ?? table.name);
 }

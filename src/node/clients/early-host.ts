@@ -1,9 +1,9 @@
 /**
  * The node as its clients know it from the first moment on, also while its data is being opened.
  *
- * Then what Redis answers while it loads is answered (the rows' flag `loading`), and only what needs data is told to wait: clients
- * say hello, show their password and select their table as soon as they are connected, and some give up for good when that fails.
- * Which tables need a password is known from the topology that the node kept when it last ran.
+ * During that time the commands that Redis answers while loading (flag `loading`) work, and the others get LOADING: clients send HELLO,
+ * authenticate and select their table as soon as they are connected, and some give up for good when that fails. Which tables need a password is
+ * known from the topology that the node kept when it last ran.
  */
 
 import type { TableInfo, Topology } from '../../cluster/topology.js';
@@ -22,7 +22,7 @@ import { Users } from './users.js';
 
 export class EarlyHost implements SessionHost {
   readonly access = new Access();
-  /** Once it is open. */
+  /** The real node, once its data is open. */
   node: SessionHost | undefined;
   private readonly kept: TopologyView;
   private readonly keptUsers: Users;

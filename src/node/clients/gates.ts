@@ -1,11 +1,11 @@
 /**
  * The road of a client's request: the gates before its slots, in the order in which they stand.
  *
- * A gate lets a request go on, answers it, or takes it over until it is answered. It concerns some commands, and stands in a connection's way
- * only while there is a reason: an ordinary GET passes none, and a feature that nobody uses costs nothing. What has passed all of them goes to
- * its slots (slot-requests.ts). docs/architecture.md shows this list as a table.
+ * A gate lets a request go on, answers it, or takes it over until it is answered. It applies only to some commands, and is active for a
+ * connection only while there is a reason: an ordinary GET passes none, and a feature that nobody uses costs nothing. A request that has passed
+ * all gates goes to its slots (slot-requests.ts). docs/architecture.md shows this list as a table.
  *
- * Invariant: a connection's `standing` gates are looked for anew after whatever may add one: another topology, a command that this node
+ * Invariant: a connection's `standing` gates are recomputed after every event that may add one: a new topology, a command that this node
  * answers itself, a pause. A gate that is passed without need lets the request go on.
  */
 import { FEATURE_LEVEL } from '../../cluster/features.js';
@@ -41,27 +41,27 @@ export interface Client {
   readonly authenticated: boolean;
   readonly isGone: boolean;
   describe(asking: Args): string;
-  /** From the first gate on. */
+  /** Runs a command, starting at the first gate. */
   execute(argv: Args, answer: Answer): 'go' | 'hold';
   runHere(row: LocalRow, argv: Args, answer: Answer): 'go' | 'hold';
   refuse(row: CommandRow, reply: Reply, answer: Answer): 'go';
   runOnSlots(request: Request, answer: Answer): 'go' | 'hold';
-  /** The answer of a command that is done now: it counts as called. */
+  /** Wraps `answer`, so that the command counts as a call in the statistics. */
   counted(request: Request, answer: Answer): Answer;
 }
 
 /**
- * Undefined: it goes on. A reply: that is its answer. `go` and `hold`: the gate has taken it over, and what the client sent behind it may be
- * taken up, or waits for its answer.
+ * undefined: the request goes on. A reply: its answer. `go` or `hold`: the gate has taken the request over; with `go` the client's next request
+ * may start, with `hold` it waits for this one's answer.
  */
 export type Verdict = Reply | 'go' | 'hold' | undefined;
 
 interface Gate {
   readonly name: string;
-  /** When it stands in a connection's way, and what it answers or does: for the table in docs/architecture.md. */
+  /** When the gate is active, and what it answers or does: text for the table in docs/architecture.md. */
   readonly while: string;
   readonly exit: string;
-  /** `refuses`: what it answers is no call of the command. `fails`: it is one, and failed. `does`: the command is done here. */
+  /** For the statistics. `refuses`: its error counts as a rejection. `fails`: as a failed call. `does`: the gate runs the command. */
   readonly kind: 'refuses' | 'fails' | 'does';
   stands(client: Client): boolean;
   concerns(row: CommandRow): boolean;
@@ -113,7 +113,7 @@ export const GATES: readonly Gate[] = [
     exit: '`LOADING`',
     kind: 'refuses',
     stands: ({ host }) => host.isLoading === true,
-    // WATCH has the flag in Redis, but here it asks slots, as all do that are not local.
+    // WATCH has the flag in Redis, but here it needs slots, like every command that is not local.
     concerns: (row) => !(isLocal(row) && row.flags.includes('loading')),
     pass: ({ host }) => (host.isLoading ? LOADING : undefined),
   },
@@ -204,14 +204,14 @@ export const GATES: readonly Gate[] = [
 /** One bit a gate, the first in the lowest. */
 export type GateSet = number;
 
-/** Those that stand in the connection's way now. */
+/** The gates that are active for the connection now. */
 export function standingGates(client: Client): GateSet {
   return setOf((one) => one.stands(client));
 }
 
 const concerning = new Map<CommandRow, GateSet>();
 
-/** Those that the command may have to pass. */
+/** The gates that apply to the command. */
 export function gatesOf(row: CommandRow): GateSet {
   let gates = concerning.get(row);
   if (gates === undefined) {
@@ -234,7 +234,8 @@ export function withoutFirst(gates: GateSet): GateSet {
 }
 
 /**
- * What only reads isn't held back, unless all is: called as such, another script fails and leaves nothing behind.
+ * Holds a request during CLIENT PAUSE. In a write pause, a script called by digest or name is tried in its read-only form: a script that writes
+ * then fails without effect, and is held.
  */
 function waitForPause(client: Client, request: Request, answer: Answer): Verdict {
   const { host, transaction } = client;
@@ -254,7 +255,7 @@ function waitForPause(client: Client, request: Request, answer: Answer): Verdict
   return 'hold';
 }
 
-/** It may have to be made first, or to be opened. */
+/** Resolves the database that a command names. It may first have to be created, or its password checked. */
 function findDatabase(client: Client, request: Request, answer: Answer): Verdict {
   const at = databaseAt(request, client.transaction.isOpen);
   if (at === undefined) return undefined;
@@ -279,12 +280,12 @@ function nameDatabase(client: Client, request: Request, found: TableInfo | Reply
   return 'go';
 }
 
-/** The table that a command speaks of now: a queued SELECT counts. */
+/** The table that the next command applies to, allowing for a SELECT queued in the transaction. */
 function tableNow({ transaction, current }: Client): TableInfo | undefined {
   return transaction.selected ?? current.info;
 }
 
-/** It counts as called when it runs. */
+/** Queues a command in the transaction. The statistics count it only when it runs. */
 function queue(client: Client, request: Request): Reply {
   const { transaction, current } = client;
   const whole = wholeScript(client, request);
@@ -300,7 +301,7 @@ function wholeScript(client: Client, request: Request): Request {
   return isScript && table !== undefined ? client.host.scripts.complete(request, table) : request;
 }
 
-/** What follows must not be read before: it may be what the transaction leans on. */
+/** Holds the next request until WATCH is answered: it may be a read that the transaction depends on. */
 function watch({ current, transaction, routed }: Client, request: Request, answer: Answer): Verdict {
   const table = current.info;
   if (table === undefined) return current.absence;

@@ -1,6 +1,6 @@
 /**
- * `timeout`: connections that have asked for nothing for so many seconds are closed. Who listens, waits or watches others is never idle, as
- * in Redis.
+ * The `timeout` setting: closes connections that have sent no request for that many seconds. As in Redis, subscribers, blocked clients and
+ * monitors are never idle.
  */
 import type { Env, Timer } from '../../env.js';
 import type { ClientFacts } from '../measures/client-line.js';
@@ -8,7 +8,7 @@ import type { ClientFacts } from '../measures/client-line.js';
 const LOOK_EVERY_MS = 1000;
 
 export class IdleClients {
-  /** None runs while the setting is off. */
+  /** No timer runs while the setting is off. */
   private timer: Timer | undefined;
 
   constructor(
@@ -18,7 +18,7 @@ export class IdleClients {
     private readonly clients: () => Iterable<ClientFacts>,
   ) {}
 
-  /** To be called when the setting has changed. */
+  /** Closes idle connections and schedules the next check. Also to be called when the setting has changed. */
   look(): void {
     this.timer?.cancel();
     const { timeout } = this.settings;

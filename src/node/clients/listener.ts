@@ -1,12 +1,11 @@
 /**
- * What one connection listens to, and its way to speak to those who listen.
+ * One connection's side of Pub/Sub: its subscriptions, and publishing.
  *
- * SUBSCRIBE is answered by a message for each channel, like those that follow it. The first stands where the reply belongs, the others
- * right behind it, and whatever is said on those channels comes after them: so a client never hears of a channel before it is told that it
- * listens.
+ * SUBSCRIBE is answered with one confirmation for each channel. The first takes the place of the reply, the others follow directly, and messages
+ * on those channels come after them: a client never gets a message before the confirmation.
  *
- * PUBLISH goes out when all that the connection asked before it is answered: whoever hears the message, and looks, finds what was written
- * before it. Nothing else waits for that.
+ * PUBLISH goes out only when the connection's earlier requests are answered, so a subscriber that gets the message can read what was written
+ * before it. Later requests don't wait for that.
  */
 import { CHANNELS_LEVEL } from '../../cluster/features.js';
 import { CommandError } from '../../commands/command.js';
@@ -29,10 +28,10 @@ const NONE: ReadonlySet<Topic> = new Set();
 const NOTHING = { channel: 0, pattern: 0, shard: 0, prefix: 0 } as const;
 const PREFIXES: Readonly<Record<ChannelKind, string>> = { channel: '', pattern: 'p', shard: 's', prefix: '' };
 export class Listener implements ChannelsView, Subscriber {
-  /** Most connections never listen to anything. */
+  /** Created on demand: most connections never subscribe. */
   private listensTo: Topics | undefined;
   readonly tracking: Tracking;
-  /** Nothing of these is heard yet. */
+  /** Topics whose subscription is not confirmed yet. Their messages are not delivered. */
   private unconfirmed = NONE;
   /** The connection's count of requests at its last SUBSCRIBE. */
   private subscribedAt = -1;
@@ -65,7 +64,7 @@ export class Listener implements ChannelsView, Subscriber {
     return this.listensTo;
   }
 
-  /** Refuses a command that may not be asked while the client listens: in RESP2 other replies can't be told from messages. */
+  /** Refuses a command that is not allowed while subscribed: in RESP2 a client can't distinguish other replies from messages. */
   refusal({ row: { name } }: Request): Reply | undefined {
     if (!this.isListening || this.connection.protocol === 3) return undefined;
     const allowed = '(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET';
@@ -74,7 +73,7 @@ export class Listener implements ChannelsView, Subscriber {
 
   hear(topic: Topic, message: Reply, isOwn: boolean): boolean {
     if (this.unconfirmed.has(topic)) return false;
-    // Until the next request is taken up, the last SUBSCRIBE may be without its reply.
+    // Until the next request starts, the last SUBSCRIBE may still lack its reply, which the message must follow.
     this.connection.push(message, isOwn || this.connection.requests === this.subscribedAt);
     return true;
   }
@@ -111,7 +110,7 @@ export class Listener implements ChannelsView, Subscriber {
     return this.answerEach(answers);
   }
 
-  /** Silently: the connection is gone, or begins anew. */
+  /** Ends tracking and all subscriptions without confirmations, when the connection closes or is reset. */
   leave(): void {
     this.tracking.turnOff();
     if (!this.isListening) return;

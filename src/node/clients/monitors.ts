@@ -1,8 +1,9 @@
 /**
- * MONITOR: connections that are shown what the node's clients ask for, as it begins to run. Who doesn't read is cut off like a subscriber.
+ * MONITOR: connections that receive the commands of this node's clients as they begin to run. A monitor that doesn't read is disconnected like a
+ * subscriber.
  *
  * Commands of a transaction are shown when it runs, before their EXEC. Commands for operators aren't shown, as in Redis. Those that scripts
- * call are shown where they run (ops/command-costs.ts): on the node that leads their slot.
+ * call are shown where they run (measures/command-costs.ts): on the node that leads their slot.
  */
 import type { Args, CommandRow } from '../../commands/command.js';
 import { withoutSecrets } from '../../commands/server/secrets.js';
@@ -18,7 +19,7 @@ export class Monitors {
 
   constructor(
     private readonly wallMs: () => number,
-    /** The first has come, or the last is gone. */
+    /** Called when a monitor is added or removed. */
     private readonly changed: () => void,
   ) {}
 

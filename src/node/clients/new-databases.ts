@@ -1,6 +1,6 @@
 /**
- * Numbered databases that clients select for the first time: asked of the placement manager, once for all that wait, and there when the
- * topology says so.
+ * Creates numbered databases when clients first select them. The placement manager is asked once for all waiting clients, and the database exists
+ * when the topology has it.
  */
 import { tableOfNumber } from '../../cluster/databases.js';
 import type { PlacementClient } from '../../cluster/topology.js';
@@ -12,7 +12,7 @@ export interface NewDatabasesHost {
   readonly placement: Pick<PlacementClient, 'openDatabase'> | undefined;
 }
 
-/** From the placement manager's answer to the topology, which travels beside it. */
+/** How long to wait for the new topology after the placement manager's answer; the two arrive separately. */
 const TOPOLOGY_TIMEOUT_MS = 5000;
 
 export class NewDatabases {
@@ -22,7 +22,7 @@ export class NewDatabases {
 
   constructor(
     private readonly env: Env,
-    /** How many there may be. */
+    /** How many numbered databases there may be. */
     readonly count: number,
     private readonly host: NewDatabasesHost,
   ) {}
@@ -37,7 +37,7 @@ export class NewDatabases {
     return opened;
   }
 
-  /** A topology has come. */
+  /** To be called when a new topology has arrived. */
   look(): void {
     for (const check of this.waiting) check();
   }

@@ -12,13 +12,13 @@ import type { Port } from './session-host.js';
 
 const NOT_IN_CLUSTER = error('ERR another database is not within reach in cluster mode');
 
-/** Which argument is the number; undefined: the command speaks of the connection's own database. */
+/** Index of the argument that holds the database number; undefined if the command names no database. */
 export function databaseAt({ row, argv }: Request, isInTransaction: boolean): number | undefined {
   if (row.inTransaction === 'turns') return isInTransaction ? 1 : undefined;
   return row.otherDatabase?.at(argv);
 }
 
-/** What is to be done: the command within its own database, or as one that names the other table by its id; or why not. */
+/** `within`: the command, rewritten for its own database. `across`: the command with the other table's id. Otherwise an error. */
 export type Named = { readonly within: Buffer[] } | { readonly across: Request } | Reply;
 
 export function named(

@@ -1,8 +1,8 @@
 /**
- * CLIENT PAUSE: requests to this node wait until the time is over, or somebody ends it. Nothing more is read from a connection whose request
+ * CLIENT PAUSE: requests to this node wait until the time is over, or CLIENT UNPAUSE ends it. Nothing more is read from a connection whose request
  * waits, so there are never more of them than connections.
  *
- * A pause that is asked for during another ends with the one that lasts longer, and holds whatever one of them holds.
+ * Overlapping pauses merge: the later end and the stricter mode apply.
  */
 import type { Args, CommandRow } from '../../commands/command.js';
 import { saysOfItself } from '../../commands/scripts/script.js';
@@ -10,7 +10,7 @@ import { mayReplicate } from '../../commands/table.js';
 import type { Env, Timer } from '../../env.js';
 
 export class ClientPause {
-  /** Undefined: nothing waits. */
+  /** The requests that are paused; undefined: there is no pause. */
   private which: 'all' | 'write' | undefined;
   private untilMs = Number.NEGATIVE_INFINITY;
   private timer: Timer | undefined;

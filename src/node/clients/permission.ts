@@ -17,7 +17,7 @@ export interface Asking {
   describe(asking: Args): string;
 }
 
-/** Undefined: it may. `context`: for a script that runs commands in the client's name. */
+/** The error if the user may not run the command, else undefined. `context` is recorded in ACL LOG. */
 export function denialOf(
   host: Pick<SessionHost, 'users' | 'view'>,
   client: Asking,
@@ -55,7 +55,7 @@ export function scriptUserOf(
   return user && scriptUser(name, user);
 }
 
-/** The table was taken from the user while the connection was in it. */
+/** Denies commands on data if the user has lost the right to the selected table. */
 function tableDenial(current: CurrentTable, { row }: Pick<Request, 'row'>): Denial | undefined {
   if (isLocal(row) || current.mayStay) return undefined;
   const text = `NOPERM User ${current.user} has no permissions to use this database`;

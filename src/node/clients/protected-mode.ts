@@ -1,7 +1,7 @@
 /**
- * Protected mode, as in Redis: who connects from another machine is let in only when table default has a password.
+ * Protected mode, as in Redis: a client from another machine is admitted only if table `default` has a password.
  *
- * It is looked at until there is one, because a node may learn of it after the client has come.
+ * Each request checks again until there is one, because the node may learn of the password after the client has connected.
  */
 import { DEFAULT_TABLE_ID } from '../../cluster/topology.js';
 import type { RequestHandler } from '../../resp/connection.js';

@@ -1,12 +1,12 @@
 /**
- * What makes scripts and functions those of one server, whichever node and slot they are called in.
+ * Makes scripts and functions behave as on one server, whichever node and slot they are called in.
  *
  * Scripts: a slot runs what it holds (SCRIPT LOAD), or what comes as text. This node remembers the texts that its clients send with EVAL:
  * called by its digest, such a script goes to its slot as text, and meanwhile it is loaded into all slots of the table. A digest that
  * neither the slot nor this node knows is answered NOSCRIPT, and the client sends the text.
  *
  * Functions: the table's first slot decides what libraries there are, and the others get its copy before the client is answered. A change
- * that was interrupted is made whole by the next one, and by the first call that misses its function.
+ * that was interrupted is completed by the next one, and by the first call that misses its function.
  */
 import { createHash } from 'node:crypto';
 import type { TableInfo } from '../../cluster/topology.js';
@@ -23,15 +23,15 @@ export type OnSlots = (request: Request, answer: Answer) => void;
 
 const TEXT_BYTES_MAX = 16_777_216;
 const NAMES_MAX = 10_000;
-/** So often a SCRIPT LOAD is sent whose outcome stays unknown: leaders that were lost have successors by then. */
+/** Attempts at a SCRIPT LOAD whose outcome stays unknown: enough for lost leaders to be replaced. */
 const LOADS_MAX = 4;
-/** Copies are made again while somebody else changes the libraries. */
+/** Rounds of copying the libraries, while other clients keep changing them. */
 const COPIES_MAX = 8;
 
-/** Scripts whose way is remembered. */
+/** Scripts that ScriptRoads remembers; when it is full, it is cleared. */
 const ROADS_MAX = 4096;
 
-/** Which slots a script needs: that of the keys that it declares, or several. By its text, digest or function's name. */
+/** Remembers whether a script needs only the slot of its declared keys (`narrow`) or several (`wide`), by text, digest or function name. */
 class ScriptRoads {
   private readonly roads = new Map<string, 'narrow' | 'wide'>();
 
@@ -39,7 +39,7 @@ class ScriptRoads {
     return this.roads.get(name);
   }
 
-  /** Once wide, always wide: other arguments may need less, and lose little. */
+  /** A script stays `wide`: with other arguments one slot may do, but running it over several costs little more. */
   set(name: string, road: 'narrow' | 'wide'): void {
     if (this.roads.size >= ROADS_MAX) this.roads.clear();
     if (this.roads.get(name) !== 'wide') this.roads.set(name, road);
@@ -49,19 +49,19 @@ class ScriptRoads {
 export class SharedScripts {
   readonly roads = new ScriptRoads();
   private lanes: RouterSession | undefined;
-  /** What clients sent, by digest; the one used last at the end. */
+  /** Script texts from clients, by digest, least recently used first. */
   private readonly texts = new Map<string, Buffer>();
   private textBytes = 0;
-  /** The text that was used last: most clients send one again and again, and its digest costs more than its way to the slot. */
+  /** The text used last. Most clients repeat one script, and hashing it costs more than routing it. */
   private newest: Buffer | undefined;
-  /** `table digest`: in all slots, as far as this node knows. */
+  /** Scripts, as `tableId digest`, that this node has loaded into all slots of the table. */
   private readonly loaded = new Set<string>();
-  /** Likewise: tried once, which is enough where there is no room. */
+  /** Scripts, named the same way, whose loading was started. It is tried only once, since the slots may have no room. */
   private readonly tried = new Set<string>();
   /** The libraries that this node last gave to all slots of a table. */
   private readonly copied = new Map<number, Buffer>();
 
-  /** `open`: a way to the slots' leaders that is used for nothing else. */
+  /** `open` creates a router session for this class alone. */
   constructor(private readonly open: () => RouterSession) {}
 
   /** The scripts whose texts this node knows. */
@@ -69,7 +69,7 @@ export class SharedScripts {
     return { count: this.texts.size, bytes: this.textBytes };
   }
 
-  /** With its text where the slot may lack the script. */
+  /** Rewrites a script call: EVALSHA gets the text if slots may lack the script, and a `no-writes` script becomes a read-only call. */
   complete(request: Request, { tableId, groups }: TableInfo): Request {
     const { row, argv } = request;
     const [, script, ...rest] = argv as [Buffer, Buffer, ...Buffer[]];
@@ -77,7 +77,7 @@ export class SharedScripts {
     if (use?.kind !== 'call') return request;
     if (use.by === 'text') {
       this.remember(script);
-      // What never writes needs no place in a log.
+      // A script flagged `no-writes` runs as a read, without a log entry.
       const mayOnlyRead = use.readingName !== undefined && saysOfItself(script, 'no-writes');
       return (mayOnlyRead && called(use.readingName!, script, rest)) || request;
     }
@@ -109,7 +109,7 @@ export class SharedScripts {
     onSlots(request, answer);
   }
 
-  /** What the slot lacks it gets, if this node knows it. */
+  /** Runs a script or function. If the slot lacks the function, copies the libraries to all slots and retries once. */
   private call(
     request: Request,
     by: 'text' | 'digest' | 'function',
@@ -136,7 +136,7 @@ export class SharedScripts {
     });
   }
 
-  /** Loaded twice is as good as once: nobody has to hear that it is uncertain. */
+  /** Retries SCRIPT LOAD after an unknown outcome, which is safe because loading is idempotent. */
   private loadSurely(request: Request, onSlots: OnSlots, answer: Answer, left: number): void {
     onSlots(request, (reply) => {
       if (left > 1 && isError(reply, 'uncertain')) this.loadSurely(request, onSlots, answer, left - 1);
@@ -150,7 +150,7 @@ export class SharedScripts {
     const known = this.texts.get(digest);
     if (known === undefined) this.textBytes += text.length;
     this.texts.delete(digest);
-    // What a request brought may be a part of much more.
+    // Copy the text: the request's buffer may be a slice of a much larger one.
     this.newest = known ?? Buffer.from(text);
     this.texts.set(digest, this.newest);
     for (const [oldest, { length }] of this.texts) {
@@ -160,7 +160,7 @@ export class SharedScripts {
     }
   }
 
-  /** Somebody has flushed it. */
+  /** A slot answered NOSCRIPT, as after a SCRIPT FLUSH on another node: the script must be loaded again. */
   private missed(name: string): void {
     this.loaded.delete(name);
     this.tried.delete(name);
@@ -174,7 +174,7 @@ export class SharedScripts {
     this.tried.clear();
   }
 
-  /** Until then, and where it fails, calls go on to bring the text. */
+  /** Loads a script into all slots of a table. Until that succeeds, calls carry the text. */
   private async load(name: string, text: Buffer, groups: TableInfo['groups']): Promise<void> {
     if (this.tried.has(name)) return;
     if (this.tried.size >= NAMES_MAX) {
@@ -187,14 +187,17 @@ export class SharedScripts {
     if (replies.every((reply) => reply.kind === 'bulk')) this.loaded.add(name);
   }
 
-  /** A script that this node knows can be called, though no slot may hold it yet. */
+  /** SCRIPT EXISTS: a script whose text this node knows counts as present, even if no slot holds it yet. */
   private withKnown(argv: Args, reply: Reply): Reply {
     if (reply.kind !== 'array') return reply;
     const isKnown = (at: number): boolean => this.texts.has(argv[at + 2]!.toString('latin1').toLowerCase());
     return array(reply.items.map((item, at) => (isKnown(at) ? integer(1) : item)));
   }
 
-  /** False where there was nothing to copy, or not all slots have it. `isChanged`: also what this node has copied before. */
+  /**
+   * Copies the first slot's libraries to the others. False if that failed, or if this node had copied the same ones before; with `isChanged` it
+   * copies them even then.
+   */
   private async copyLibraries({ tableId, groups }: TableInfo, isChanged: boolean): Promise<boolean> {
     const [home, ...others] = groups.map(({ groupId }) => groupId);
     const dump = ['FUNCTION', 'DUMP'].map((word) => Buffer.from(word));

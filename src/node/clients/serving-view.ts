@@ -1,4 +1,4 @@
-/** What sessions show of their node, and where they count and find each other. */
+/** What sessions use of their node: its figures, settings, statistics and list of clients. */
 import type { NodeView } from '../../commands/server/session.js';
 import type { CommandCosts } from '../measures/command-costs.js';
 import type { CommandStats } from '../measures/command-stats.js';
@@ -12,6 +12,6 @@ export interface ServingView extends NodeView {
   readonly clients: Clients;
   readonly settings: LiveSettings;
   readonly spikes: LatencySpikes;
-  /** Where a file may be that is needed for a moment: a process may have no other folder to write to. */
+  /** The folder for temporary files: the process may have no other to write to. */
   readonly dataDir: string;
 }

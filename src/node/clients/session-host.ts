@@ -1,4 +1,4 @@
-/** What a client's session needs of its node: a node has it, and what stands for one while its data is being opened. */
+/** What a client's session needs of its node. The node implements it, and so does EarlyHost while the data is being opened. */
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Channels } from '../channels/channels.js';
 import type { Leaders } from '../routing/leaders.js';
@@ -25,10 +25,10 @@ export interface SessionHost {
   readonly nodeId: number;
   /** Makes session names unique through restarts. */
   readonly incarnation: string;
-  /** Its data is being opened: only commands that need none run. */
+  /** True while the node's data is being opened: only commands that need none run. */
   readonly isLoading?: boolean;
   topology(): TopologyView;
-  /** A slot does not have what it was asked for by who knew this table. */
+  /** Reports that a group refused a request because its keys have moved. `asked`: the table as it was known when the request was routed. */
   keysMoved(groupId: number, asked: TableInfo): void;
   members(groupId: number): readonly number[];
   isReachable(nodeId: number): boolean;

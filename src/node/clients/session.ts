@@ -2,7 +2,7 @@
  * One client connection's state, and the road of each of its requests: through the gates that stand in its way (gates.ts) to its slots.
  *
  * On the plain port any node takes any key. On the cluster port a key led elsewhere is answered MOVED, keys must share
- * one hash slot, and commands without keys speak of the slots led here: what Redis Cluster clients expect.
+ * one hash slot, and commands without keys cover the slots led here: what Redis Cluster clients expect.
  */
 import { type Args, CommandError, type CommandRow, type LocalRow } from '../../commands/command.js';
 import { runLocal } from '../../commands/server/local.js';
@@ -48,7 +48,7 @@ export class ClientSession implements Session, RequestHandler {
   readonly channels: Listener;
   readonly connectedAtMs: number;
   isGone = false;
-  /** Those that stand in its way; undefined: to be looked for. */
+  /** The active gates; undefined: they must be recomputed. */
   private gates: GateSet | undefined;
   private topology: TopologyView | undefined;
   lastCommand = 'NULL';
@@ -108,7 +108,7 @@ export class ClientSession implements Session, RequestHandler {
     return row.holdsNext ? 'hold' : taken;
   }
 
-  /** Looked for again where something may have changed: another topology, or what `gatesChanged` is told of. */
+  /** The active gates, recomputed after a new topology or a call of `gatesChanged`. */
   get standing(): GateSet {
     const topology = this.host.topology();
     if (this.gates === undefined || topology !== this.topology) {
@@ -122,14 +122,14 @@ export class ClientSession implements Session, RequestHandler {
     this.gates = undefined;
   }
 
-  /** What counts as a call goes through this. A transaction that begins to run is shown with what it holds. */
+  /** Wraps `answer`, so that the command counts as a call in the statistics. EXEC is shown with the commands that it runs. */
   counted(request: Request, answer: Answer): Answer {
     const { transaction, lastRequestAtMs } = this;
     const shown = transaction.isOpen ? transaction.shown(request) : request.argv;
     return this.host.view.commandStats.called(request.row, answer, shown, this, lastRequestAtMs);
   }
 
-  /** Strangers are told nothing else. Some refusals bear on what follows. */
+  /** Rejects a command; unauthenticated clients get only NOAUTH. A rejected SELECT deselects the table, and an open transaction is notified. */
   refuse(row: CommandRow | undefined, reply: Reply, answer: Answer): 'go' {
     if (row?.inTransaction === 'turns') this.current.leave();
     const mayAsk = this.authenticated || row?.flags.includes('no_auth') === true;
@@ -144,9 +144,9 @@ export class ClientSession implements Session, RequestHandler {
     return 'go';
   }
 
-  /** Such a command may change which gates stand in this connection's way, also where it ends later. */
+  /** Runs a command that the node answers itself. It may change the active gates, also when it completes asynchronously. */
   runHere(row: LocalRow, argv: Args, answer: Answer): 'go' | 'hold' {
-    // Messages and transactions may be pipelined: their slot keeps the order, but not that of what a transaction does here.
+    // PUBLISH and EXEC keep their order when pipelined, except an EXEC with local commands or over several slots.
     const { endsHere, isSpread } = this.transaction;
     const mayGoOn = isWrite(row) || (row.inTransaction === 'runs' && !endsHere && !isSpread);
     const reply = runLocal(row, this, argv);
@@ -179,7 +179,7 @@ export class ClientSession implements Session, RequestHandler {
     return ended(await runQueued(this.host, taken, this.routed, runHere, this.scriptUser));
   }
 
-  /** The way to the slots' leaders. */
+  /** The router session, created on first use. */
   get routed(): RouterSession {
     const { host, connection } = this;
     this.lanes ??= host.router.session(`${host.incarnation}:${connection.id}`);

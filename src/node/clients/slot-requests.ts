@@ -49,7 +49,7 @@ export class SlotRequests {
     );
   }
 
-  /** The answer to a read that a slot of this node can give at once; undefined: it is to be run like others, and nothing has happened. */
+  /** Answers a read synchronously from a local slot. undefined: that was not possible and had no effect; the caller must use `run`. */
   readNow(table: TableInfo, request: Request): Reply | undefined {
     const { row, argv } = request;
     if (!isRead(row) || row.scripts !== undefined) return undefined;
@@ -59,7 +59,7 @@ export class SlotRequests {
     return this.routed.readNow(table.groups[plan.slot]!.groupId, group, meantBy(table, plan.slot))?.[0];
   }
 
-  /** `hold`: what the client sent behind it must wait for the answer. `isTried`: `readNow` had none. */
+  /** Runs a command on the slots that it needs. `isTried`: the caller has already tried `readNow`. */
   run(table: TableInfo, request: Request, answer: Answer, isTried = false): 'go' | 'hold' {
     const plan = this.planIn(table, request);
     if ('redirect' in plan) answer(plan.redirect);
@@ -70,9 +70,8 @@ export class SlotRequests {
   }
 
   /**
-   * A script goes to the slot of the keys that it declares. Where it names keys of other slots it runs again, as a unit over several, and
-   * from then on at once. Until it has run once, what the client sent behind it waits: an error, as of a script that the slot doesn't know,
-   * says nothing of the keys.
+   * Runs a script on the slot of its declared keys. If it uses keys of other slots it runs again as a unit, and later calls go straight to a
+   * unit. The client's next request is held until a call has shown which way the script takes; an error such as NOSCRIPT doesn't show that.
    */
   runScript(table: TableInfo, asked: Request, answer: Answer): 'go' | 'hold' {
     if (table.slots === 1 || !this.maySpread || isWholeTable(asked)) {
@@ -91,7 +90,7 @@ export class SlotRequests {
         else if (reply.kind !== 'error') roads.set(name, 'narrow');
         if (!isForeign) return done(reply);
         if (road !== 'narrow') return this.runOverSlots(table, request, done);
-        // Others that were sent behind it have gone on: it would come after them.
+        // Later requests of the client have been sent, so a second run would be out of order.
         if (this.routed.asked !== askedBy || this.routed.isHeld) return done(SEND_AGAIN);
         this.runOverSlots(table, request, done);
       });
@@ -112,7 +111,7 @@ export class SlotRequests {
     return table.slots === 1 && plan.kind !== 'crossSlot' ? table.groups[0]!.groupId : CROSS_SLOT;
   }
 
-  /** KEYS, DBSIZE and their like. */
+  /** Whether the command reads whole slots, like KEYS and DBSIZE, and all nodes support that in a unit. */
   private looksAtAll({ row, keys }: Request, plan: Plan): boolean {
     const isKnown = this.host.topology().featureLevel >= UNLOGGED_READS_LEVEL;
     return isKnown && keys.length === 0 && plan.kind !== 'one' && row.group !== 'scripting';
@@ -123,13 +122,13 @@ export class SlotRequests {
     else answer(CROSS_SLOT);
   }
 
-  /** A command that a split has parted. What was sent before it for the same keys is answered, and what comes behind it waits. */
+  /** Runs a command whose keys a split has put into several slots. SentOn keeps its order, so it skips the session's hold. */
   private async askParted(table: TableInfo, request: Request): Promise<RouteOutcome> {
     if (!this.maySpread) return { kind: 'refused', why: 'moved' };
     return askUnit(this.host, this.routed.ahead, [{ table, request }], this.client.scriptUser);
   }
 
-  /** Keys may lie in several slots: the client expects it, and all nodes know how. */
+  /** Whether a command may use keys of several slots: only on the plain port, and if all nodes support units. */
   get maySpread(): boolean {
     return this.client.port === 'plain' && this.host.topology().featureLevel >= UNITS_LEVEL;
   }
@@ -172,7 +171,7 @@ export class SlotRequests {
     }
   }
 
-  /** What the client asked before must be done when it begins: it may be another client's session that does it. */
+  /** Runs KEYS. It first waits for the client's earlier requests, since the walk is shared and may run in another client's session. */
   private walk(
     table: TableInfo,
     plan: Plan & { kind: 'parts' },
@@ -190,14 +189,14 @@ export class SlotRequests {
     return planOf(request, table);
   }
 
-  /** To a Redis Cluster client each node has keys of its own, but for a table by range: there any node takes any key. */
+  /** Whether Redis Cluster routing applies: on the cluster port, except in a table by range, where any node serves any key. */
   private speaksOfNodes(table: TableInfo): boolean {
     return this.client.port === 'cluster' && !isByRange(table);
   }
 
   /**
-   * One answer for all of them: what was done in one table and not in another is no "not done". On the cluster port clients ask all
-   * masters of their own table: one that leads the whole of it answers for the others as well.
+   * Runs a command in several tables (FLUSHALL) with one answer; success in only some of them is an unknown outcome. On the cluster port a client
+   * asks each master of its own table, so a node that leads all of that table covers all slots of the other tables too.
    */
   runInTables(own: TableInfo, tables: readonly TableInfo[], request: Request, answer: Answer): void {
     const here = this.planIn(own, request);
@@ -225,7 +224,7 @@ export class SlotRequests {
     else this.send(table, slot, row, argv, group, done, anewUntilMs);
   }
 
-  /** With the user whose rights a script has, where operators have limited these. */
+  /** The command as a group. A script carries its user if that user's rights are limited. */
   private groupOf(row: CommandRow, argv: Args): CommandGroup {
     const user = row.scripts && this.client.scriptUser(row);
     return user === undefined
@@ -233,7 +232,7 @@ export class SlotRequests {
       : { kind: 'lone', commands: [argv], users: [user] };
   }
 
-  /** What can't be answered at once. */
+  /** Sends a command to a slot without trying `readNow`. */
   private send(
     table: TableInfo,
     slot: number,
@@ -259,7 +258,7 @@ export class SlotRequests {
     });
   }
 
-  /** False: the table's slots are as they were. */
+  /** Runs the command again with the current topology. False: the table is gone or its slots are unchanged, so it was not run. */
   private runAnew(table: TableInfo, request: Request, answer: Answer): boolean {
     const now = this.host.topology().tableById(table.tableId);
     if (now === undefined || now.groups === table.groups) return false;
@@ -285,7 +284,7 @@ function meantBy(table: TableInfo, slot: number): Interval | undefined {
   return table.starts && intervalOf(table, slot);
 }
 
-/** SCRIPT and FUNCTION, which every slot of the table hears. */
+/** Whether this is a SCRIPT or FUNCTION command that goes to all slots of the table. */
 function isWholeTable({ row }: Request): boolean {
   return row.policy !== undefined;
 }

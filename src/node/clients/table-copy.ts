@@ -1,6 +1,6 @@
 /**
- * SYNC: the client's table as an RDB, written as it is read. The session is its own client meanwhile, with the rights that it has; it takes up no
- * other request until the copy has left.
+ * SYNC: streams the client's table as an RDB while reading it. The reads are ordinary commands of the same session, with its rights; the session
+ * takes no other request until the copy is sent.
  */
 import { join } from 'node:path';
 import type { CopyView } from '../../commands/server/session.js';
@@ -25,7 +25,7 @@ interface Client {
 }
 
 const MARK_WORDS = 5;
-/** Above it the client reads first. */
+/** The copy pauses while the client has more than this unread. */
 const UNREAD_BYTES_MAX = 1024 * 1024;
 const LOOK_MS = 5;
 const IN_TRANSACTION = error('ERR Command not allowed inside a transaction');
@@ -41,7 +41,7 @@ export class TableCopy implements CopyView {
   async send(): Promise<Reply> {
     const { connection, host, transaction } = this.client;
     if (transaction.isOpen) return IN_TRANSACTION;
-    // What it asks itself is answered, even if its client wants to hear nothing.
+    // The copy's own reads need their replies, even after CLIENT REPLY OFF.
     this.client.replies.turn('on');
     const { env } = host.router;
     const mark = markOf(env);
@@ -65,7 +65,7 @@ export class TableCopy implements CopyView {
     return { kind: 'raw', bytes: Buffer.from(mark) };
   }
 
-  /** As a client in RESP2 would hear it. */
+  /** Runs commands in this session, and returns their replies as a RESP2 client would get them. */
   async askAll(commands: readonly Argv[]): Promise<readonly Reply[]> {
     const replies: Promise<Reply>[] = [];
     for (const argv of commands) {

@@ -1,8 +1,8 @@
 /**
- * Client tracking of one connection: which keys it is about to read, and the messages that say that its copies are old.
+ * Client tracking for one connection: records the keys that it reads, and sends it invalidations.
  *
- * A key is written down before its read leaves, and a message that comes while an answer is on its way is put behind it: so a client never
- * keeps what it was told to drop. Who tells of changes: node/channels/copies.ts.
+ * A key is recorded before its read is sent, and an invalidation that arrives while a reply is pending goes out after that reply. So a client
+ * never caches a value that was already invalidated. Changes are reported by node/channels/copies.ts.
  */
 
 import type { CommandRow } from '../../commands/command.js';
@@ -23,7 +23,7 @@ import { nowOrLater } from './now-or-later.js';
 import type { SessionHost } from './session-host.js';
 
 const NO_SUCH_CLIENT = error('ERR The client ID you want redirect to does not exist');
-/** Where a RESP2 client is told, if it subscribes to it. */
+/** The channel on which a RESP2 client gets invalidations. */
 const CHANNEL = bulk('__redis__:invalidate');
 
 export interface TrackingHost extends Pick<SessionHost, 'nodeId'> {
@@ -32,7 +32,7 @@ export interface TrackingHost extends Pick<SessionHost, 'nodeId'> {
 
 export class Tracking implements TrackingView, CopyHolder, Subscriber {
   state: TrackingState | undefined;
-  /** What the commands behind MULTI will read. */
+  /** The keys that the commands queued since MULTI will read. */
   private queued: string[] | undefined;
 
   constructor(
@@ -40,7 +40,7 @@ export class Tracking implements TrackingView, CopyHolder, Subscriber {
     private readonly connection: Pick<Connection, 'protocol' | 'push' | 'requestsInFlight'>,
     private readonly routed: () => Pick<RouterSession, 'name' | 'rememberReads' | 'whenAnswered'>,
     private readonly channels: () => Channels,
-    /** The connection's table: what may lie in several slots can't be told from hashes. */
+    /** Whether the connection's table is by range, where hashes don't show which keys share a slot. */
     private readonly isByRange: () => boolean,
   ) {}
 
@@ -83,7 +83,7 @@ export class Tracking implements TrackingView, CopyHolder, Subscriber {
     if (this.state !== undefined) this.state = { ...this.state, isNextExcepted: true };
   }
 
-  /** Notes what a request will read, before anything is done; CLIENT's own requests don't come here. */
+  /** Records the keys that a request will read, before it runs. Rows marked `keepsCaching` don't come here. */
   look({ row, keys }: Request): void {
     const { state } = this;
     if (state === undefined || state.isBroadcast) return;
@@ -101,17 +101,17 @@ export class Tracking implements TrackingView, CopyHolder, Subscriber {
     if (this.state?.isNextExcepted) this.state = { ...this.state, isNextExcepted: false };
     if (names.length === 0) return;
     this.channels().copies.reading(this, names);
-    // What runs over several slots at once is no read of theirs, and not remembered: the copies are given up as soon as they come.
+    // Slots don't track what a unit reads, so keys that may lie in several slots are invalidated right after the reply.
     if (row.policy?.request !== 'multi_shard' && !this.areTogether(names)) this.dropCopies(names);
   }
 
-  /** Whatever slots there are. */
+  /** Whether the keys share a slot however the table is split. */
   private areTogether(names: readonly string[]): boolean {
     const places = this.isByRange() ? names : names.map((name) => hash14(keyOf(name)));
     return places.every((place) => place === places[0]);
   }
 
-  /** It listens to changes, and not to messages. */
+  /** Tracking subscribes only to key prefixes, so it takes no published message. */
   hear(): boolean {
     return false;
   }

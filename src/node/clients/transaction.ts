@@ -2,8 +2,8 @@
  * MULTI and what follows it on one connection, until EXEC runs all of it: as one atomic entry of its slot's log, or as a unit over several
  * slots (docs/units.md).
  *
- * A command that is refused while the others are queued spoils the whole, as in Redis: then EXEC does nothing. What was watched goes
- * along (slot/requests/guard.ts). A client whose WATCH was refused may go on all the same: then EXEC does nothing, for the guard is missing.
+ * As in Redis, a command that is refused while being queued makes EXEC abort. Watched keys are sent with the transaction
+ * (slot/requests/guard.ts). EXEC also aborts after a refused WATCH, since a client may go on although its keys are not guarded.
  */
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args, CommandRow, LocalRow } from '../../commands/command.js';
@@ -24,33 +24,33 @@ import type { SessionHost } from './session-host.js';
 const QUEUED = simple('QUEUED');
 const ABORTED = error('EXECABORT Transaction discarded because of previous errors.');
 const TOO_LARGE = error('ERR the transaction is larger than what one log entry holds');
-/** About what an entry takes; its own bound is looked at when it is proposed. */
+/** Roughly the limit of one log entry. The exact limit is checked when the entry is proposed. */
 const QUEUED_BYTES_MAX = 67_108_864;
-/** What of it others may be shown: the slow log cuts it to less. */
+/** Limits on the commands and words of a transaction that are handed to the slow log, which cuts them further. */
 const SHOWN_MAX = 32;
 const SHOWN_BYTES_MAX = 128;
 
-/** Between MULTI and EXEC it waits for EXEC; the others are done at once. */
+/** Whether the command is queued after MULTI. The others, such as EXEC and WATCH, run at once. */
 export function isQueued({ inTransaction }: CommandRow): boolean {
   return inTransaction === undefined || inTransaction === 'turns';
 }
 
 export interface Queued {
   readonly requests: readonly Request[];
-  /** Which each of them speaks of; commands that need no keys may have none. */
+  /** The table of each request; may be undefined for a command that needs no keys. */
   readonly tables: readonly (TableInfo | undefined)[];
   /** Groups of the slots that have its keys, as far as they are known: those of one command may lie in several. */
   readonly groupIds: ReadonlySet<number | typeof SEVERAL>;
   readonly watched: readonly Watched[];
 }
 
-/** In place of a group: the keys of a command lie in several. */
+/** Stands in for a group id when a command's keys may lie in several slots. */
 export const SEVERAL = 'several';
 
 export class Transaction {
   private requests: Request[] | undefined;
   private tables: (TableInfo | undefined)[] = [];
-  /** What a queued SELECT leads to. */
+  /** The table chosen by the last queued SELECT. */
   selected: TableInfo | undefined;
   groupIds = new Set<number | typeof SEVERAL>();
   private bytes = 0;
@@ -58,7 +58,7 @@ export class Transaction {
   private isUnguarded = false;
   watched: Watched[] = [];
 
-  /** `maySpread`: its keys may lie in several slots. */
+  /** `maySpread`: whether the transaction's keys may lie in several slots. */
   constructor(private readonly maySpread: () => boolean) {}
 
   get isOpen(): boolean {
@@ -70,7 +70,7 @@ export class Transaction {
     return isSpread(this);
   }
 
-  /** Some of what is queued needs no slot. */
+  /** Whether a queued command is one that the node answers itself. */
   get endsHere(): boolean {
     return this.requests?.some(({ row }) => isLocal(row)) === true;
   }
@@ -81,7 +81,7 @@ export class Transaction {
     return OK;
   }
 
-  /** Commands that wait for EXEC; undefined: MULTI hasn't begun it. */
+  /** Number of queued commands; undefined outside MULTI. */
   get queued(): number | undefined {
     return this.requests?.length;
   }
@@ -101,13 +101,13 @@ export class Transaction {
     return lines.length === 1 ? lines[0]! : [argv[0]!, ...lines.map(lineOf)];
   }
 
-  /** What follows speaks of this table, and so does the connection after EXEC. */
+  /** Queues a SELECT. The following commands use this table, and so does the connection after EXEC. */
   select(request: Request, table: TableInfo): Reply {
     this.selected = table;
     return this.queue(request, undefined, table);
   }
 
-  /** `place`: the group that its keys are in, undefined where it has none, or why it can't be a part. */
+  /** Queues a command. `place`: the group of its keys, undefined if it has none, or the error that keeps it out of the transaction. */
   queue(
     request: Request,
     place: number | typeof SEVERAL | Reply | undefined,
@@ -124,13 +124,13 @@ export class Transaction {
     return QUEUED;
   }
 
-  /** `row`: of the command that was refused, where there is one. */
+  /** Notes a refused command, so that EXEC aborts if it came after MULTI or was a WATCH. `row` is undefined for an unknown command. */
   refused(row: CommandRow | undefined): void {
     if (this.isOpen) this.isSpoiled = true;
     else if (row?.inTransaction === 'guards') this.isUnguarded = true;
   }
 
-  /** Each slot is asked for its own keys. */
+  /** WATCH: gets a token from each slot that has some of the keys. */
   async watchKeys(
     { row, argv, keys }: Request,
     table: TableInfo,
@@ -158,7 +158,7 @@ export class Transaction {
     return OK;
   }
 
-  /** For EXEC, which ends it: what is to be run, or why nothing is. */
+  /** Ends the transaction for EXEC, and returns what to run or the error to answer. */
   take(): Queued | Reply {
     const { requests, tables, groupIds, isSpoiled, isUnguarded, watched } = this;
     this.end();
@@ -200,10 +200,10 @@ function isSpread({ groupIds, watched }: Pick<Queued, 'groupIds' | 'watched'>): 
 
 type TransactionHost = UnitHost & Pick<SessionHost, 'keysMoved'>;
 
-/** Its keys are in several slots, or may be by now. */
+/** The outcome that makes a transaction run as a unit: its keys are in several slots, or may be by now. */
 const MOVED: RouteOutcome = { kind: 'refused', why: 'moved' };
 
-/** All on keys at once; what needs no keys afterwards, each reply in its command's place. */
+/** Runs all commands on keys atomically, then the local ones. The replies are in the order of the commands. */
 export async function runQueued(
   host: TransactionHost,
   queued: Queued,
@@ -224,7 +224,7 @@ export async function runQueued(
     if (outcome.kind === 'refused' && outcome.why === 'touched') return NULL_ARRAY;
     if (outcome.kind !== 'done') return replyTo(outcome);
     replies = outcome.replies;
-    // The whole was refused, and not one of its commands.
+    // One error stands for the whole transaction.
     if (replies.length < onKeys.length) return replies[0]!;
   }
   const next = replies.values();
@@ -244,7 +244,7 @@ async function routeQueued(
 ): Promise<RouteOutcome> {
   const [groupId] = [...groupIds, ...watched.map((one) => one.groupId)] as number[];
   const users = onKeys.map(({ request }) => scriptUser(request.row));
-  // A client that watches leans on what it saw: the log decides, also where all only reads.
+  // Watched keys are checked in the log's order, so a transaction with WATCH is a write even if it only reads.
   const kind = watched.length > 0 || onKeys.some(({ request }) => isWrite(request.row)) ? 'write' : 'read';
   const group: CommandGroup = {
     kind: 'atomic',

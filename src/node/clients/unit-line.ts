@@ -1,8 +1,8 @@
 /**
  * A connection's commands over several slots, as units (docs/units.md), in the order in which the client sent them.
  *
- * A client may send them without waiting for answers. Those that follow one another with nothing else between, while an earlier request is
- * under way, run together as one unit: it takes as many rounds as each of them alone.
+ * Consecutive pipelined commands that wait behind an earlier request run together as one unit, which takes no more round trips than one of them
+ * alone.
  */
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Request } from '../../commands/table.js';
@@ -20,7 +20,7 @@ interface LinedUp {
 const TOGETHER_MAX = 64;
 
 export class UnitLine {
-  /** The newest unit, until it begins. `place`: right behind it in the session's order. */
+  /** The newest unit, until it starts. `place`: the session's `end` token, which changes if any other request follows the unit. */
   private last: { readonly commands: LinedUp[]; readonly place: object | undefined } | undefined;
 
   constructor(
@@ -39,7 +39,7 @@ export class UnitLine {
     this.last = { commands, place: this.routed.end };
   }
 
-  /** Functions are looked up in one table only. */
+  /** Whether the command can join the waiting unit. They must share a table, because a unit looks up functions in one table only. */
   private mayJoin({ table }: LinedUp): boolean {
     if (this.last === undefined || this.last.place !== this.routed.end) return false;
     const { commands } = this.last;
@@ -58,7 +58,10 @@ export class UnitLine {
   }
 }
 
-/** Nothing was done, and one of the commands may be the reason. Where a slot has no leader, each of them would wait for it as long again. */
+/**
+ * Whether the batch failed without effect, perhaps because of one command, so that each should run alone. Not after a timeout or without a
+ * leader: each command would wait that long again.
+ */
 function isOfTheWhole(outcome: RouteOutcome, commands: number): boolean {
   if (outcome.kind === 'refused') return outcome.why !== 'timeout' && outcome.why !== 'noLeader';
   return outcome.kind === 'done' && outcome.replies.length !== commands;

@@ -1,6 +1,4 @@
-/**
- * The users that operators have made (ACL SETUSER), as the topology tells of them: who they are, what they may do, and how they change.
- */
+/** The users made by ACL SETUSER, as the topology lists them: their passwords, their rights, and changes to them. */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { DEFAULT_TABLE_ID, type PlacementClient, type UserInfo } from '../../cluster/topology.js';
 import { Permissions } from '../../commands/acl/permissions.js';
@@ -16,7 +14,7 @@ export interface UsersHost {
   topology(): TopologyView;
   readonly placement: Pick<PlacementClient, 'changeUser'> | undefined;
   readonly view: { readonly clients: Clients };
-  /** As long as there is no placement manager, there is none. */
+  /** Undefined only while `placement` is undefined too. */
   readonly router: Pick<Router, 'env'> | undefined;
 }
 
@@ -26,13 +24,13 @@ interface KnownUser extends User {
 }
 
 const NO_USERS: ReadonlyMap<string, UserInfo> = new Map();
-/** From the placement manager's answer to the topology, which travels beside it. */
+/** How long to wait for the new topology after the placement manager's answer; the two arrive separately. */
 const TOPOLOGY_TIMEOUT_MS = 5000;
-/** Others who change the same user at the same time. */
+/** Attempts at a change that conflicts with concurrent changes to the same user. */
 const ATTEMPTS_MAX = 10;
 
 export class Users implements UsersView {
-  /** Users by name, worked out when they are first asked for. */
+  /** Parsed users by name, filled on first use. */
   private readonly known = new Map<string, KnownUser>();
   private readonly waiting = new Set<() => void>();
 
@@ -83,7 +81,7 @@ export class Users implements UsersView {
     throw new CommandError('ERR nothing was changed: others change this user all the time');
   }
 
-  /** A topology has come: who waits for it goes on, and who is nobody any more is sent away. */
+  /** To be called when a new topology has arrived: resumes the changes that wait for it, and closes the connections of deleted users. */
   look(): void {
     for (const name of this.known.keys()) if (!this.all.has(name)) this.known.delete(name);
     for (const check of this.waiting) check();

@@ -1,8 +1,8 @@
 /**
- * What a client is told when its command was not simply done: the words, in one place.
+ * The error replies for commands that were refused or whose outcome is unknown, in one place.
  *
- * A definite error means that nothing happened and nothing will; `UNCERTAIN` that nobody knows. No other word may stand
- * between them: clients decide by it whether to send again.
+ * A definite error means that the command had no effect and never will; `UNCERTAIN` means that it may have had one. There must be no third kind:
+ * clients decide by this whether to retry.
  */
 
 import { error, type Reply } from '../../resp/reply.js';
@@ -22,7 +22,7 @@ export const STARTING = {
   kind: 'error',
   text: 'LOADING the node has not learned the cluster topology yet',
 } as const;
-/** Not "wrong": a client that comes again is let in. */
+/** The password was not checked, so this is not WRONGPASS: a retry may succeed. */
 export const CHECKS_WAIT = error('TRYAGAIN too many password checks wait');
 export const NOT_SELECTED = error(
   'ERR no database is selected, because the last SELECT failed: SELECT one before other commands',

@@ -1,4 +1,4 @@
-/** One request to the slot of a group, for who has only that to wait for. */
+/** Sends one request to a group's slot, and returns its outcome as a promise. */
 import type { Asked } from './asked.js';
 import type { RouteOutcome, RouteRequest, RouterSession } from './router.js';
 

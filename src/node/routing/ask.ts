@@ -21,7 +21,7 @@ export interface Asked {
 /** The user whose rights a script has; undefined where they are not limited, and for other commands. */
 export type ScriptUserOf = (row: CommandRow) => ScriptUser | undefined;
 
-/** What only reads changes nothing: where its answer was lost, it is asked again so often. */
+/** Attempts at a read-only unit whose reply is lost. Retrying is safe, since it changes nothing. */
 const READ_ATTEMPTS_MAX = 3;
 
 /** The part of the client's node that is needed here. */
@@ -30,10 +30,10 @@ export interface UnitHost {
   topology(): Pick<TopologyView, 'tableById'>;
 }
 
-/** Before it is asked once more. */
+/** Pause before a refused unit is sent again. */
 const AGAIN_MS = 20;
 
-/** Runs after all that the session has asked before; what it asks next has to wait for the answer. */
+/** Sends the unit once all earlier requests of the session are answered. The caller must hold later ones until this resolves. */
 export async function askUnit(
   host: UnitHost,
   routed: SlotWay,
@@ -54,9 +54,9 @@ export async function askUnit(
     }));
     const outcome = await askHome(routed, now, scriptUser, watched, isNear);
     const why = outcome.kind === 'refused' ? outcome.why : undefined;
-    // What it has seen there says nothing of where its keys are now.
+    // A WATCH token is valid only in the slot that issued it, so keys that moved count as changed.
     if (why === 'moved' && watched.length > 0) return { kind: 'refused', why: 'touched' };
-    // Nothing of it was done. A slot that it needs has changed its leader, or is another one.
+    // The unit had no effect: a slot that it needs has changed its leader, or was split or merged.
     if ((why === 'moved' || why === 'timeout') && env.monotonicMs() < untilMs) {
       await pause(env, AGAIN_MS);
       continue;
@@ -73,7 +73,7 @@ function askHome(
   watched: readonly Watched[],
   isNear: (groupId: number) => boolean,
 ): Promise<RouteOutcome> {
-  // The functions that it calls are looked up at home, and belong to their table.
+  // A script's functions are looked up in the home slot, so the home must be in the script's table.
   const scripted = asked.find(({ request }) => request.row.group === 'scripting')?.table;
   const atHome = scripted === undefined ? asked : asked.filter(({ table }) => table === scripted);
   const groupIds = [

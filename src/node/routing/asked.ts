@@ -1,6 +1,6 @@
 /**
  * What a node asks of the leader of a slot's group, and how it is written between nodes: as a list of commands, like a group in the log
- * (slot/model/group-codec.ts). In front of what a client leans on who has watched keys of the slot stand
+ * (slot/model/group-codec.ts). The commands of a client that has watched keys of the slot are preceded by
  *
  *     WATCH token key ...        one for each WATCH
  *
@@ -11,7 +11,7 @@
  *     table tableId              of what follows, up to the next
  *     the commands
  *
- * So does version 859279b.
+ * Version 859279b uses the same encoding.
  */
 import { FormatError } from '../../bytes.js';
 import type { CommandGroup, Group, WatchedKeys } from '../../slot/model/group.js';

@@ -1,6 +1,6 @@
 /**
- * The calls of this node's clients that wait (call.ts), and who may wake them: leaders, here or elsewhere, CLIENT UNBLOCK, the end of the
- * node.
+ * The blocked calls of this node's clients (clients/blocked/call.ts), and the events that wake or end them: a message from a leader, a lost peer,
+ * CLIENT UNBLOCK, shutdown.
  */
 import { type Env, isTurnSpent } from '../../env.js';
 import type { NodeId } from '../../rpc/transport.js';
@@ -11,18 +11,18 @@ export type UnblockedBy = 'timeout' | 'error';
 export interface Blocked {
   /** The client's table. */
   readonly tableId: number;
-  /** There is something for it in that group. */
+  /** The group's leader reports that this part of the call may now succeed. */
   wake(groupId: number, part: number): void;
-  /** It may stand in line no more where `isLost` says so: another leader may be found, or has something. */
+  /** Registers the call again in each group for which `isLost` says that the leader may have dropped it from its wait queue. */
   lookAgain(isLost: (groupId: number, leaderNodeId: NodeId) => boolean): void;
-  /** False: it got something all the same. */
+  /** Resolves to false if the call ended in another way first, for example with an element. */
   unblock(by: UnblockedBy): Promise<boolean>;
-  /** The node stops: its client's connection closes, unless an answer is on its way. */
+  /** Closes the client's connection at shutdown, unless a request under way still brings an answer. */
   drop(): void;
 }
 
 export class BlockedCalls {
-  /** The call of each session, in the order in which they came. */
+  /** The blocked call of each session, oldest first. */
   private readonly calls = new Map<string, Blocked>();
 
   constructor(private readonly env: Pick<Env, 'defer' | 'turnMs'>) {}
@@ -35,7 +35,7 @@ export class BlockedCalls {
     this.calls.delete(session);
   }
 
-  /** Without a session: all that wait in the group. False: there is no such call. */
+  /** Wakes a session's call, or with an empty `session` all calls that wait in the group. False: the session has no blocked call. */
   wake(groupId: number, session: string, part: number): boolean {
     if (session === '') {
       this.lookAgain((lost) => lost === groupId);
@@ -46,12 +46,12 @@ export class BlockedCalls {
     return call !== undefined;
   }
 
-  /** The lines on that node are forgotten, or can't wake their clients: each call looks again. */
+  /** The peer has lost its wait queues or can't reach this node, so the calls that waited there register again. */
   peerDown(peer: NodeId): void {
     this.lookAgain((_groupId, leaderNodeId) => leaderNodeId === peer);
   }
 
-  /** Answers whether a client was blocked and got nothing. `mayUse`: the tables whose clients the asking one may unblock. */
+  /** Resolves to whether the session was blocked and this ended its call. `mayUse`: the tables in which the caller may unblock clients. */
   async unblock(session: string, by: UnblockedBy, mayUse: (tableId: number) => boolean): Promise<boolean> {
     const call = this.calls.get(session);
     return call !== undefined && mayUse(call.tableId) && (await call.unblock(by));
@@ -61,7 +61,7 @@ export class BlockedCalls {
     for (const call of [...this.calls.values()]) call.drop();
   }
 
-  /** Thousands may be concerned: as many in a turn of the event loop as it has time for. */
+  /** Yields to the event loop when the turn's time is spent: there may be thousands of calls. */
   private lookAgain(isLost: (groupId: number, leaderNodeId: NodeId) => boolean): void {
     const calls = [...this.calls.values()];
     let at = 0;

@@ -35,7 +35,7 @@ import {
 
 export type { ForwardOutcome, Leadership } from './outstanding.js';
 
-/** What a node says of a member of a group, and the term that it speaks of. */
+/** A node's verdict on whether a group has removed a member, and the term for which it holds. */
 export interface RemovalAnswer {
   readonly verdict: Verdict;
   readonly term: number;
@@ -43,9 +43,9 @@ export interface RemovalAnswer {
 
 export type ReadReplies = readonly Reply[] | undefined;
 
-/** What this node does for others. */
+/** The slots of this node, as local sessions and peers use them. */
 export interface LocalSlots {
-  /** The replies to a read, where nothing holds it up; undefined: it is to be executed like others. */
+  /** Answers a read synchronously if it need not wait; undefined: it must go through `execute`. */
   readNow(
     groupId: number,
     session: string,
@@ -58,16 +58,16 @@ export interface LocalSlots {
   leadership(groupId: number): Leadership;
   standing(groupId: number, memberId: MemberId, memberTerm: number): RemovalAnswer;
   askAcks(groupId: number, question: AckQuestion): void;
-  /** A client waits here no more. */
+  /** Removes a blocked client from the slot's wait queue. */
   leave(groupId: number, session: string, part: number): void;
 }
 
-/** The peer answers at the deadline; it gets this much longer to be heard. */
+/** The peer may answer as late as the deadline; this is the extra time for its reply to arrive. */
 const REPLY_GRACE_MS = 500;
 const REQUEST_ID_START_MAX = 2 ** 50;
 
 export class Forwarder {
-  /** Begins elsewhere at each boot: a late reply to the process before this one must find nobody. */
+  /** Starts at a random number, so that a late reply to this node's previous process matches no request. */
   private nextRequestId: number;
   private readonly outstanding: Outstanding;
   private readonly questions = new Map<number, (leader: Leadership) => void>();
@@ -132,7 +132,7 @@ export class Forwarder {
     this.outstanding.settle(requestId, { kind: 'refused', why: 'notLeader', leader: undefined });
   }
 
-  /** Asks a peer who leads a group; no answer is no harm. */
+  /** Asks a peer for a group's leader. `answer` is never called if no reply comes in time. */
   ask(peer: NodeId, groupId: number, answer: (leader: Leadership) => void): void {
     const requestId = ++this.nextRequestId;
     if (!this.transport.send(peer, 'request', encodeRequest({ kind: 'leader', requestId, groupId }))) return;
@@ -140,7 +140,7 @@ export class Forwarder {
     this.env.after(REPLY_GRACE_MS, () => this.questions.delete(requestId));
   }
 
-  /** Asks a peer whether a group has removed a member, whose term is `term`; no answer is no harm. */
+  /** Asks a peer whether a group has removed a member, whose term is `term`. `answer` is never called if no reply comes in time. */
   askStanding(
     peer: NodeId,
     groupId: number,
@@ -155,7 +155,7 @@ export class Forwarder {
     this.transport.send(peer, 'request', question);
   }
 
-  /** Asks a leader how many members have an entry on disk; without an answer it is as if it did not lead. */
+  /** Asks a leader how many members have an entry on disk. No reply in time counts as a refusal. */
   askAcks(peer: NodeId, groupId: number, question: AckQuestion): void {
     const requestId = ++this.nextRequestId;
     const remainingMs = Math.max(0, question.deadlineMs - this.env.monotonicMs());
@@ -169,7 +169,7 @@ export class Forwarder {
     if (!this.transport.send(peer, 'request', message)) settle({ kind: 'refused' });
   }
 
-  /** A client waits no more for what that node leads. */
+  /** Removes a blocked client from the wait queue at the peer that leads the group. */
   leave(peer: NodeId, groupId: number, session: string, part: number): void {
     this.transport.send(
       peer,
@@ -178,7 +178,7 @@ export class Forwarder {
     );
   }
 
-  /** There is something for a client that waits here. False: its node can't be told now. */
+  /** Wakes a client that is blocked on a slot led here. False: the message to the client's node could not be sent. */
   wakeClient(groupId: number, { from, session, part }: Waiter): boolean {
     if (from !== undefined) return this.reply(from, { kind: 'woken', requestId: 0, groupId, session, part });
     if (!this.blocked.wake(groupId, session, part)) this.local.leave(groupId, session, part);
@@ -213,7 +213,7 @@ export class Forwarder {
     switch (reply.kind) {
       case 'woken': {
         const { groupId, session, part } = reply;
-        // Its call is over, or is another one: the next in line may be woken.
+        // The session is no longer blocked: leave the queue, so that the leader wakes the next client.
         if (!this.blocked.wake(groupId, session, part)) this.leave(from, groupId, session, part);
         break;
       }
@@ -260,7 +260,7 @@ export class Forwarder {
       if (outcome.kind === 'done' && request.takesParts && LargeReplies.isLarge(outcome.replies[0]!))
         return this.large.send(from, requestId, outcome.replies[0]!, outcome.at);
       if (this.reply(from, this.wireReply(requestId, groupId, outcome)) || outcome.kind !== 'done') return;
-      // The lane has no room for it, but has for a short answer: a read did nothing, and what a write did can't be told.
+      // The transport refused the reply, but may take a short one: a read counts as refused, a write's outcome as unknown.
       const instead: Outcome<Reply> = isRead ? { kind: 'refused', why: 'busy' } : { kind: 'unknown' };
       this.reply(from, this.wireReply(requestId, groupId, instead));
     };

@@ -15,7 +15,7 @@ const SLICE_KEYS = 1000;
 
 export type Ask = (argv: Args, done: (outcome: RouteOutcome) => void) => void;
 
-/** `done` hears an array of all keys that match, or what kept a slice from being read. */
+/** Calls `done` with an array of all matching keys, or with the outcome of the first SCAN that failed. */
 export function walkKeys(
   pattern: Buffer,
   isByRange: boolean,

@@ -1,15 +1,16 @@
 /**
- * A session's way to one group (router.ts).
+ * The ordered queue of one session's requests to one group (router.ts).
  *
- * Commands may be under way to one (leader, term) together, because the stream to it keeps their order; nothing goes to another while the
- * fate of one is open. A definite "not the leader" is tried again, in the order sent, for a while; an unknown outcome of a write is told and
- * never tried again. A read changes nothing, so it is asked again, and where that doesn't help its client hears that it was not done. What
- * would run out of order is not tried again: a write that a later command of the lane has passed, a read that a later write has; reads may
- * pass each other, as they may in a slot. What a changed slot sends back may be passed by commands for other keys (overtaken.ts).
- * A read that asks for it is first offered to this node's own replica, whoever leads; refused there, it takes the common road.
+ * Several requests may be in flight to one (leader, term), because the stream to it keeps their order; none goes to another leader until all of
+ * those have ended. A definite "not the leader" is retried for a while, in the original order. A write of unknown outcome is reported as such and
+ * never retried. A read changes nothing, so it is retried, and in the end reported as refused.
  *
- * No time-out counts from a request's arrival: that of its answer begins when it is sent, that of finding a leader when none is
- * known or one refuses. What waits in a queue that moves is not late.
+ * A retry that would run out of order is refused instead: a write overtaken by any later request of the lane, or a read overtaken by a later
+ * write. Reads may overtake each other, as they may in a slot. Requests refused after a split or merge may be overtaken by requests for other
+ * keys (overtaken.ts). A read marked `here` goes to this node's own replica first, and to the leader if that refuses it.
+ *
+ * Time in the queue counts toward no timeout: the reply timeout starts when a request is sent, the no-leader timeout when no leader is known or
+ * one refuses.
  */
 import type { Env, Timer } from '../../env.js';
 import type { Reply } from '../../resp/reply.js';
@@ -31,31 +32,31 @@ export interface LaneParts {
   readonly forwarder: Forwarder;
   readonly leaders: Leaders;
   readonly settings: RouterSettings;
-  /** Its keys are another group's, for good. */
+  /** Whether the group no longer exists, because another one has taken over its keys. */
   isGone(groupId: number): boolean;
 }
 
-/** The session whose lane it is. */
+/** The session that owns a lane. */
 export interface LaneSession {
-  /** The end of a request's road. */
+  /** Delivers a request's final outcome. */
   settle(groupId: number, request: Routed, outcome: RouteOutcome): void;
-  /** What it asks from now on waits for all that it has asked. */
+  /** Makes the session's future requests wait until all its earlier ones are answered. */
   hold(): void;
 }
 
-/** A lane without a leader looks so often whether the group is gone for good. */
+/** How often a lane without a leader checks whether its group still exists. */
 const GONE_LOOK_MS = 200;
 
 const NO_LEADER: Leadership = { nodeId: 0, term: 0 };
 
-/** A request on its way: also the very one that a slot of this node takes. Sent again, it is the same; its fate is open once at a time. */
+/** A request in a lane. A local slot receives this very object, and retries reuse it, so only one attempt may be in flight at a time. */
 export class Routed implements SlotRequest<Reply, Asked> {
-  /** Where it was sent last. */
+  /** The leader that it was last sent to. */
   leader = NO_LEADER;
   deadlineMs = Number.POSITIVE_INFINITY;
-  /** When to give up finding a leader; not before one was missed. */
+  /** When to give up finding a leader; undefined until a leader is first missing or refuses. */
   noLeaderAtMs: number | undefined;
-  /** A read whose answer was lost is asked again until then. */
+  /** A read whose reply was lost is retried until this time. */
   againUntilMs: number | undefined;
 
   constructor(
@@ -85,12 +86,12 @@ export class Lane {
   private underWay = 0;
   /** Refused, to be sent again before anything newer. */
   private again: Routed[] = [];
-  /** Their keys are another slot's by now. */
+  /** Requests refused because a split or merge has moved their keys to another slot. */
   private moved: Routed[] = [];
-  /** What ran, or may have, since the first of those was sent back, and the newest that ran before. */
+  /** Requests that ran, or may have, since the first one entered `moved`; `ranBefore` has the newest sequence numbers before that. */
   private ranBeside: Routed[] = [];
   private ranBefore = NONE;
-  /** The newest request of each kind that ran, or may have. */
+  /** Sequence numbers of the newest read and write that ran, or may have. */
   private readonly ranUpTo: Newest = { ...NONE };
   private waiting = false;
   private timer: Timer | undefined;
@@ -117,7 +118,7 @@ export class Lane {
 
   private sendQueue(): void {
     while (this.queue.length > 0) {
-      // What was refused goes first, and only when the fate of all that was sent beside it is known.
+      // Retries go first, and only once all requests in flight have ended.
       if (this.again.length > 0 || this.isBehindMoved(this.queue[0]!)) return;
       const leader = this.targetOf(this.queue[0]!);
       if (leader === undefined) return this.router.isGone(this.groupId) ? this.leave() : this.wait();
@@ -127,12 +128,12 @@ export class Lane {
     }
   }
 
-  /** Its keys may be where those went, or here still: a slot sends all back that it had when it was changed. */
+  /** Whether an earlier request is in `moved`. This one must then wait: it may need the same keys, wherever they are now. */
   private isBehindMoved({ sequence }: Routed): boolean {
     return this.moved.some((one) => one.sequence < sequence);
   }
 
-  /** Term 0 stands for "whoever leads". */
+  /** Where to send the request. Term 0 addresses this node's own replica, leader or not. */
   private targetOf(request: Routed): Leadership | undefined {
     const { leaders, local, nodeId } = this.router;
     const leader = leaders.of(this.groupId);
@@ -181,12 +182,15 @@ export class Lane {
     this.moved.push(request);
   }
 
-  /** Nobody will ever lead here. */
+  /** The group no longer exists: treats all queued requests as moved. */
   private leave(): void {
     for (const request of this.queue.splice(0)) this.sentBack(request);
   }
 
-  /** In their order, and with them all that waits behind the first: it may have to follow. What came before it is sent here first. */
+  /**
+   * Routes the moved requests again, in order, with the queued ones behind them, whose keys may have moved too. Does nothing while an older
+   * request is still queued for this group.
+   */
   private sendOn(): void {
     const { moved, queue } = this;
     if (queue[0] !== undefined && !this.isBehindMoved(queue[0])) return;
@@ -194,7 +198,7 @@ export class Lane {
     this.queue = queue.filter(({ anew }) => anew === undefined);
     const all = [...moved, ...queue.filter(({ anew }) => anew !== undefined)];
     const late = overtaken(all, this.ranBeside.splice(0));
-    // They get new places behind all that has one.
+    // They get new sequence numbers, so newer requests of the session must wait for them.
     this.session.hold();
     for (const request of all.sort((a, b) => a.sequence - b.sequence)) {
       if (late.has(request) || isPassed(request, this.ranBefore)) {
@@ -213,13 +217,13 @@ export class Lane {
     this.sendQueue();
   }
 
-  /** The common road begins here: what its own replica took of its time says nothing about a leader. */
+  /** A retry goes to the leader, with a fresh no-leader timeout: time spent at the local replica doesn't count. */
   private leaveReplica(request: Routed): void {
     request.here = false;
     request.noLeaderAtMs = undefined;
   }
 
-  /** What is to be sent again takes its place; what would run out of order, and so must not run any more, is returned. */
+  /** Puts the retries at the front of the queue. Returns those that were overtaken and must be refused instead. */
   private takeAgain(): readonly Routed[] {
     const again = this.again.sort((a, b) => a.sequence - b.sequence);
     this.again = [];
@@ -264,7 +268,7 @@ export class Lane {
     );
   }
 
-  /** Its time begins when this is first asked. */
+  /** When the request gives up finding a leader. The first call starts that timeout. */
   private noLeaderLimitMs(request: Routed): number {
     const { env, settings } = this.router;
     const { noLeaderTimeoutMs, requestTimeoutMs } = settings;
@@ -288,7 +292,7 @@ export class Lane {
   }
 }
 
-/** Whoever was asked did not lead, to the end: as if there were no leader. What only reads is never of unknown outcome. */
+/** The outcome that the session sees: a final `notLeader` becomes `noLeader`, and a read of unknown outcome becomes a timeout. */
 function settled({ kind }: Routed, outcome: ForwardOutcome): RouteOutcome {
   if (outcome.kind === 'unknown' && kind === 'read') return { kind: 'refused', why: 'timeout' };
   if (outcome.kind !== 'refused') return outcome;

@@ -1,9 +1,9 @@
 /**
- * Large replies on their way to the nodes that their clients are at.
+ * Sends large replies to the peers that forwarded the requests.
  *
- * Each leaves in parts, those of one peer in turns, and never more of them than the stream has taken: so small replies and Raft's
- * messages pass in between, and what is not yet encoded stays the data that the state has as well. The last part is the reply
- * message itself. Where the connection is gone nobody waits any more, and the rest is dropped.
+ * Replies go in parts, round-robin, and only as fast as the stream drains. So small replies and Raft messages pass in between, and the part not
+ * yet encoded still shares its memory with the slot's state. The last part is the `done` message. If the transport refuses a part, the rest of
+ * that reply is dropped.
  */
 import type { Env } from '../../env.js';
 import { encodeSteps } from '../../resp/encode-steps.js';
@@ -16,11 +16,11 @@ import type { LogPlace } from '../../slot/apply/applier.js';
 import { encodeReplyMessage } from './wire.js';
 
 const PART_BYTES = 65_536;
-/** On their way to one peer; as much as a fast network carries in a few turns of the event loop. */
+/** Unsent bytes allowed for each peer: what a fast network carries in a few turns of the event loop. */
 const UNSENT_BYTES_MAX = 1_048_576;
-/** Held for one peer, as data and not yet encoded: above it the peer's next requests wait. */
+/** Total size of the unfinished replies to one peer, above which its further reads wait (peer-requests.ts). */
 const HELD_BYTES_MAX = 67_108_864;
-/** How soon a full stream is looked at again. */
+/** How soon a full stream is checked again. */
 const FULL_MS = 1;
 
 interface Leaving {
@@ -41,7 +41,7 @@ export class LargeReplies {
     private readonly env: Pick<Env, 'after'>,
     private readonly transport: Pick<PeerTransport, 'send' | 'unsentBytes'>,
     private readonly turns: Pick<FairScheduler, 'defer' | 'isTimeUp'>,
-    /** One has left: its peer may ask for more. */
+    /** Called when a reply is sent or dropped, so that its peer's waiting requests may go on. */
     private readonly left: () => void,
   ) {}
 
@@ -59,7 +59,7 @@ export class LargeReplies {
     this.goOn();
   }
 
-  /** May this peer ask for more? */
+  /** Whether the replies held for this peer are below the limit. */
   hasRoomFor(peer: NodeId): boolean {
     return (this.heldBytes.get(peer) ?? 0) < HELD_BYTES_MAX;
   }
@@ -84,7 +84,7 @@ export class LargeReplies {
         if (this.sendPart(to, one)) replies.push(one);
         else this.hasLeft(to, one);
       }
-      // Whoever comes first has the turn; the next one begins with somebody else.
+      // Move this peer to the end of the map, so that the next turn starts with another.
       this.leaving.delete(to);
       if (replies.length > 0) this.leaving.set(to, replies);
       if (this.turns.isTimeUp()) break;
@@ -104,7 +104,7 @@ export class LargeReplies {
     return this.transport.unsentBytes(to, 'reply') < UNSENT_BYTES_MAX;
   }
 
-  /** False: that was the last one. */
+  /** Sends the next part. False: it was the last one, or the transport refused it. */
   private sendPart(to: NodeId, { requestId, at, steps }: Leaving): boolean {
     const { isLast, bytes } = this.nextPart(steps);
     const message = isLast

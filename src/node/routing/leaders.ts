@@ -2,19 +2,18 @@
  * The leader of each group, as far as this node knows it: from its own replicas, from refusals, or by asking a member.
  *
  * Knowledge is (leader, term) and only moves to higher terms; a leader that refused or went silent is forgotten for its
- * term until someone names it again. Wrong knowledge costs a refusal, never a wrong answer: requests carry the term.
- * That nobody leads in a term is believed for a while only: who says so may be no member any more, in terms that its former
- * group never came to.
+ * term until a node names it again. Wrong knowledge costs a refusal, never a wrong answer: requests carry the term.
+ * A report of "no leader in this term" expires: it may come from a removed member, whose term has risen beyond any that the group has reached.
  */
 import type { Env, Timer } from '../../env.js';
 import type { Leadership } from './forwarder.js';
 
 const ASK_EVERY_MS = 50;
-/** Longer than an election takes, shorter than clients wait. */
+/** How long a report of "no leader" holds: longer than an election takes, shorter than clients wait. */
 const NOBODY_BELIEVED_MS = 3000;
 
 export interface LeaderSources {
-  /** Nodes that may know, this one among them where it has a replica. */
+  /** The nodes to ask for the group's leader, including this one if it has a replica. */
   membersOf(groupId: number): readonly number[];
   ask(nodeId: number, groupId: number, answer: (leader: Leadership) => void): void;
 }
@@ -41,11 +40,11 @@ export class Leaders {
     return leader?.nodeId === 0 ? undefined : leader;
   }
 
-  /** Takes in what someone said; older terms are no news. */
+  /** Records a report of a group's leader. One of an older term is ignored, unless an expired "no leader" is all that is known. */
   learn(groupId: number, leader: Leadership): void {
     const before = this.known.get(groupId);
     if (before !== undefined && leader.term < before.leader.term && !this.isOutdated(before)) return;
-    // Within a term there is one leader: "nobody yet" is no news either.
+    // A term has at most one leader, so "no leader yet" must not overwrite it.
     if (before !== undefined && leader.term === before.leader.term && leader.nodeId === 0) return;
     const { nodeId, term } = leader;
     this.known.set(groupId, { leader: { nodeId, term }, sinceMs: this.env.monotonicMs() });
@@ -55,15 +54,15 @@ export class Leaders {
     for (const wake of waiting ?? []) wake();
   }
 
-  /** This leader refused or cannot be reached: do not go there again on the same knowledge. */
+  /** Forgets a leader that refused or can't be reached, unless a different leader or term is known by now. */
   doubt(groupId: number, leader: Leadership): void {
     const known = this.known.get(groupId)?.leader;
     if (same(leader, known)) this.known.delete(groupId);
   }
 
   /**
-   * These groups' members are others now: what was heard from the former ones says nothing of the present ones. `own`: what the own
-   * replica knows, if there is one; it still follows whom it follows, and a node that knew none of its leaders would call itself unready.
+   * Forgets the leaders of groups whose members have changed, since reports of former members may no longer hold. What the local replica knows
+   * (`own`) is kept: a node that knew none of its leaders would report itself as not ready.
    */
   membersChanged(groupIds: Iterable<number>, own: (groupId: number) => Leadership): void {
     for (const groupId of groupIds) {
@@ -119,7 +118,7 @@ export class Leaders {
       this.asker = undefined;
       this.askedAtMs = this.env.monotonicMs();
       this.round++;
-      // A copy: who is answered at once may be refused at once, and waits again for the next round.
+      // Iterate over a copy: a local answer may wake a request that is refused and waits again synchronously. It belongs to the next round.
       for (const [groupId, waiting] of [...this.waiting]) {
         if (waiting.size === 0) this.waiting.delete(groupId);
         else this.askOne(groupId);

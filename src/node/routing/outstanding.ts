@@ -1,8 +1,8 @@
 /**
- * Requests that other nodes have taken from this one and not yet answered.
+ * Requests that this node has forwarded to peers and that have no reply yet.
  *
- * Nobody is late while the peer answers others: it works through a queue. When it answers nobody any more, a read was not done; what a
- * write did is not known.
+ * No request times out while its peer still answers others, since the peer is working through a queue. When the peer stops answering, a read
+ * counts as refused and a write's outcome as unknown.
  */
 import { FormatError } from '../../bytes.js';
 import { ChurnMap } from '../../churn-map.js';
@@ -22,7 +22,7 @@ export interface Leadership {
   readonly term: number;
 }
 
-/** `refused` also says who leads as far as the refusing node knows. */
+/** `refused` also carries the leader that the refusing node knows. */
 export type ForwardOutcome =
   | Exclude<Outcome<Reply>, { kind: 'refused' }>
   | { readonly kind: 'refused'; readonly why: RefusalReason; readonly leader: Leadership | undefined };
@@ -38,9 +38,9 @@ const SWEEP_MS = 250;
 
 export class Outstanding {
   private readonly requests = new ChurnMap<number, OutstandingRequest>();
-  /** Large replies, as far as they have come. */
+  /** Readers of the large replies that have arrived in part, by request id. */
   private readonly parts = new Map<number, PartsReader>();
-  /** For the next reply that comes whole. */
+  /** Reused for replies that arrive in one piece. */
   private decoder: ReplyDecoder | undefined;
   private readonly timeouts = new Map<NodeId, StallTimeout>();
   /** Peers that have answered something since the last sweep. */
@@ -86,13 +86,13 @@ export class Outstanding {
     reader.next(bytes);
   }
 
-  /** A reply whose last part, or only one, has come. */
+  /** Decodes the last, or only, part of a reply. */
   decode(requestId: number, bytes: Buffer): Reply {
     const parts = this.parts.get(requestId);
     // Errors are short, and come whole.
     if (parts !== undefined) return parts.next(bytes) ?? tooShort();
     const decoder = this.decoder ?? new ReplyDecoder();
-    // One that meets nonsense is of no more use.
+    // Keep the decoder only if it ends cleanly: after malformed input it can't be reused.
     this.decoder = undefined;
     decoder.feed(bytes);
     const reply = decoder.next() ?? tooShort();
@@ -103,7 +103,7 @@ export class Outstanding {
   private end(requestId: number, request: OutstandingRequest, outcome: ForwardOutcome): void {
     this.requests.delete(requestId);
     this.parts.delete(requestId);
-    // Ten thousand clients may hear from a peer at once.
+    // Spread the callbacks over turns of the event loop: ten thousand requests may end at once.
     this.turns.runInOrder(() => request.done(outcome));
   }
 

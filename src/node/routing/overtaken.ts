@@ -1,8 +1,8 @@
 /**
- * Which requests must not run any more, because newer ones of their session have run that may have to do with the same keys. Pure.
+ * Finds the requests that must not be retried, because newer ones of their session have run that may touch the same keys. Pure.
  *
- * A slot that was split sends back what it has no keys for, and goes on with the rest of a pipeline. What it sent back may still run at the other slot,
- * after requests for other keys.
+ * A slot that was split refuses requests for keys that it no longer has, and goes on with the rest of a pipeline. A refused request may still run
+ * at the other slot, as long as only requests for other keys have overtaken it.
  */
 import { gate } from '../../commands/table.js';
 import type { Asked } from './asked.js';
@@ -13,7 +13,7 @@ export interface Ordered {
   readonly group: Asked;
 }
 
-/** The newest request of each kind. */
+/** Sequence numbers of the newest read and the newest write. */
 export type Newest = Record<Ordered['kind'], number>;
 
 export const NONE: Readonly<Newest> = { read: 0, write: 0 };
@@ -22,12 +22,12 @@ export function note(newest: Newest, { kind, sequence }: Ordered): void {
   newest[kind] = Math.max(newest[kind], sequence);
 }
 
-/** Reads may pass each other. */
+/** Whether a newer request has overtaken this one. A read that overtakes a read doesn't count. */
 export function isPassed({ kind, sequence }: Ordered, { read, write }: Newest): boolean {
   return sequence < (kind === 'read' ? write : Math.max(read, write));
 }
 
-/** Those of `left` that one of `ran` has overtaken. */
+/** The requests of `left` that a request of `ran` has overtaken. */
 export function overtaken<Request extends Ordered>(
   left: readonly Request[],
   ran: readonly Ordered[],
@@ -53,7 +53,7 @@ export function overtaken<Request extends Ordered>(
   return new Set(left.filter(isOvertaken));
 }
 
-/** undefined: it may have to do with any key of its slot, as a script or a command without keys. */
+/** The keys of a request; undefined if it may touch any key of its slot, like a script or a command without keys. */
 function keysOf(group: Asked): readonly string[] | undefined {
   if (group.kind !== 'lone' && group.kind !== 'atomic') return undefined;
   const keys: string[] = [];

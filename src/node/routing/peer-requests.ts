@@ -1,8 +1,8 @@
 /**
- * Other nodes' requests on their way to the slots here: in the order in which a peer sent them, as many in a turn of the event loop as
- * it has time for. A peer that has much to take still waits until it has taken some of it; others don't wait for it.
+ * Queues the requests that peers forward to this node's slots, and runs them in arrival order, as many as a turn of the event loop has time for.
  *
- * Nor do the writes of its other clients: what they are answered is short. Only those wait that come behind a read of their own session.
+ * A peer with too many large replies unsent must wait until some have drained; other peers go on. So do that peer's writes, whose replies are
+ * short, unless a read of the same session is queued before them.
  */
 import { Queue } from '../../queue.js';
 import type { FairScheduler } from '../../resp/fair-scheduler.js';
@@ -34,7 +34,7 @@ export class PeerRequests<Request extends Asked> {
     this.goOn();
   }
 
-  /** Also when a peer has taken some of its replies. */
+  /** Schedules a run if any request may go on. Also to be called when a peer's replies have drained. */
   goOn(): void {
     if (this.isDue || ![...this.queues].some(([from, queue]) => queue.mayGoOn(this.hasRoom(from)))) return;
     this.isDue = true;
@@ -49,7 +49,7 @@ export class PeerRequests<Request extends Asked> {
         if (this.turns.isTimeUp()) break;
         this.execute(from, queue.next(hasRoom));
       }
-      // Behind those that had no turn.
+      // Move this peer behind those that had no turn.
       this.queues.delete(from);
       if (!queue.isEmpty) this.queues.set(from, queue);
     }
@@ -57,11 +57,11 @@ export class PeerRequests<Request extends Asked> {
   }
 }
 
-/** Invariant: of a session's requests that are here, the one that came first leaves first. */
+/** One peer's waiting requests. Invariant: the requests of a session leave in the order in which they came. */
 class PeerQueue<Request extends Asked> {
   private readonly writes = new Queue<Placed<Request>>();
   private readonly others = new Queue<Placed<Request>>();
-  /** How many each session has among the others. */
+  /** Number of requests that each session has in `others`. */
   private readonly sessions = new Map<string, number>();
   private added = 0;
 
@@ -82,7 +82,7 @@ class PeerQueue<Request extends Asked> {
     this.others.push({ at, request });
   }
 
-  /** What came first of what may go on. */
+  /** Takes the oldest request that may run. */
   next(hasRoom: boolean): Request {
     if (!hasRoom || placeOf(this.writes) < placeOf(this.others)) return this.writes.shift()!.request;
     const { request } = this.others.shift()!;
@@ -94,7 +94,7 @@ class PeerQueue<Request extends Asked> {
 }
 
 interface Placed<Request> {
-  /** When it came. */
+  /** Position in the order of arrival. */
   readonly at: number;
   readonly request: Request;
 }

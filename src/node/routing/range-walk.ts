@@ -16,7 +16,7 @@ interface Walk {
   readonly done: (outcome: RouteOutcome) => void;
 }
 
-/** `asked`: of what the command names, that part which is to be read. */
+/** `asked`: the part of the command's range that is to be read. */
 export function walkRange(table: Slots, asked: Interval, argv: Args, { ask, done }: Walk): void {
   const { count, isBackwards } = rangeOptions(argv);
   const slots = isEmpty(asked) ? [] : [...slotsWith(table, asked)];
@@ -43,7 +43,7 @@ export function walkRange(table: Slots, asked: Interval, argv: Args, { ask, done
 
 const [REV, COUNT] = ['REV', 'COUNT'];
 
-/** From where on a slot is still to be read. */
+/** The bound from which the client's next call reads this slot: its start, or its end when going backwards. */
 function edgeOf({ from, to }: Interval, isBackwards: boolean): Buffer {
   return isBackwards ? upToName(to as string) : fromName(from as string);
 }

@@ -9,27 +9,24 @@ import type { Leadership } from './forwarder.js';
 
 /** How a request ended for the client. `refused`: definitely not done. */
 export type RouteOutcome =
-  /** `at`: of a write, where it stands in its group's log. */
+  /** `at`: a write's position in its group's log. */
   | { readonly kind: 'done'; readonly replies: readonly Reply[]; readonly at?: LogPlace }
   | { readonly kind: 'refused'; readonly why: RefusalReason | 'noLeader' }
   | { readonly kind: 'unknown' };
 
 export interface RouteRequest {
   readonly kind: 'read' | 'write';
-  /** A read for this node's own replica, if it has one. */
+  /** Try this node's own replica first, if it has one. For reads only. */
   readonly here: boolean;
   readonly group: Asked;
-  /** Its client waits if there is nothing for it: which part of its call this is. */
+  /** Set for a blocking command: the number of this part of the client's call (clients/blocked/call.ts). */
   readonly waits?: number;
-  /** The keys that the slot has, as far as this node knows; only for a table that has been split. */
+  /** The interval of keys that this node believes the slot to have; only for a table that has been split. */
   readonly meant?: Interval | undefined;
-  /**
-   * The slot was split, and it was not done: the same once more, wherever its keys are by now. Without it the client hears that it was not
-   * done.
-   */
+  /** Routes the request again after it was refused because a split or merge moved its keys. Without this the client gets the refusal. */
   anew?(done: RouteRequest['done']): void;
-  /** It is such a one: what its session has asked before it has been asked anew before it, too. */
+  /** The request skips its session's hold, because the held requests wait for it: for example a retry through `anew`. */
   readonly isAnew?: boolean;
-  /** `leader`: who answered, where it was not this node at once. */
+  /** `leader`: the node and term that the request was last sent to; undefined for a read that was answered synchronously. */
   done(outcome: RouteOutcome, leader?: Leadership): void;
 }

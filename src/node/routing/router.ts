@@ -1,10 +1,10 @@
 /**
- * Takes a session's commands to the leaders of their slots, keeping the session's order on each slot: by a lane for each (lane.ts).
+ * Takes a session's commands to the leaders of their slots. One lane for each slot (lane.ts) keeps the session's order there.
  *
- * What is a read for a slot that this node leads, and follows nothing of its session there, is answered at once where it can be.
+ * A read of a slot led by this node is answered synchronously where possible, if the session has nothing else under way on that slot.
  *
- * Where a slot is split, keys change lanes. What a session asked before may still have to follow them to the new slot, so all that it asks
- * from then on waits until that is answered.
+ * When a slot is split, keys change lanes. The session's earlier requests may still have to follow their keys to the new slot, so its later
+ * requests are held until those are answered.
  */
 import type { Env } from '../../env.js';
 import type { LogPlace } from '../../slot/apply/applier.js';
@@ -46,7 +46,7 @@ export class Router {
     return this.node.nodeId;
   }
 
-  /** Another one where keys may have other slots than before. */
+  /** A number that changes whenever keys may have moved to other slots. */
   get layout(): number {
     return this.node.topology().layout;
   }
@@ -61,28 +61,28 @@ export class Router {
   }
 }
 
-/** To the leaders of slots. */
+/** The part of a session that sends requests to slots' leaders. */
 export type SlotWay = Pick<RouterSession, 'execute' | 'whenAnswered'>;
 
 export class RouterSession {
-  /** Where the newest write of each group stands, for WAIT; of so many groups as the largest table has. */
+  /** Log position of the session's newest write in each group, for WAIT. Bounded by the number of groups that the largest table can have. */
   readonly writes = new Map<number, LogPlace>();
   private readonly lanes = new Map<number, Lane>();
   private sequence = 0;
-  /** Requests so far, also those that were answered at once. */
+  /** Number of requests so far, including those answered synchronously. */
   asked = 0;
   private unanswered = 0;
-  /** This node, where the session's client keeps copies of what it reads. */
+  /** This node's id, if the session's client uses client tracking. */
   private reader: number | undefined;
   private layout: number;
-  /** Asked since keys last moved: they go on when all is answered that was asked before, for that may still go to the new slots. */
+  /** Requests made since keys last moved. They wait until all earlier ones are answered, which may still have to go to the new slots. */
   private held: (() => void)[] | undefined;
-  /** A way for requests that later ones of this session wait for: they aren't held up with those. */
+  /** Sends requests past the hold. It is for requests that the held ones wait for, which would otherwise deadlock. */
   readonly ahead: SlotWay = {
     execute: (groupId, request) => this.execute(groupId, { ...request, isAnew: true }),
     whenAnswered: (next) => next(),
   };
-  /** What waits for requests that were asked before it. */
+  /** Callbacks of `whenAnswered`: each waits for `left` more answers to requests numbered up to `upTo`. */
   private readonly waiting: { readonly upTo: number; left: number; readonly run: () => void }[] = [];
 
   constructor(
@@ -92,12 +92,12 @@ export class RouterSession {
     this.layout = router.layout;
   }
 
-  /** The slots' leaders know the session by it. */
+  /** The name by which slots' leaders know the session. */
   get name(): string {
     return this.ownName;
   }
 
-  /** Replicas remember what it reads from now on. To be called while nothing is under way: its name is another one then. */
+  /** Makes replicas track the keys that the session reads. Call it only while no request is under way: it changes the session's name. */
   rememberReads(): void {
     if (this.reader !== undefined) return;
     this.reader = this.router.nodeId;
@@ -112,7 +112,7 @@ export class RouterSession {
     else this.send(groupId, request);
   }
 
-  /** The replies to a read for a slot that this node leads, if it follows nothing of this session there and nothing holds it up. */
+  /** Answers a read synchronously; undefined unless this node leads the slot, the session's lane to it is idle, and the read need not wait. */
   readNow(groupId: number, group: Group, meant: Interval | undefined): ReadReplies {
     if (this.layout !== this.router.layout) this.layoutChanged();
     const lane = this.lanes.get(groupId);
@@ -122,7 +122,7 @@ export class RouterSession {
     return replies;
   }
 
-  /** What can't be answered at once. */
+  /** Puts a request into its group's lane, or holds it until earlier requests are answered. */
   send(groupId: number, request: RouteRequest): void {
     if (request.isAnew !== true) this.asked++;
     if (this.layout !== this.router.layout) this.layoutChanged();
@@ -164,7 +164,7 @@ export class RouterSession {
     if (this.unanswered > 0) this.hold();
   }
 
-  /** What is asked from now on waits for all that was asked before, and that may be waiting itself: for keys that had moved already. */
+  /** Holds future requests until all earlier ones are answered, including those that an earlier hold still holds. */
   hold(): void {
     const held: (() => void)[] = [];
     this.held = held;
@@ -175,8 +175,8 @@ export class RouterSession {
   }
 
   /**
-   * Runs when all is answered that was asked before, and asks by the way that it is given. What is asked from now on waits until it is done: it
-   * counts as one request.
+   * Calls `run` once all earlier requests are answered, and holds later ones until it resolves. `run` must send its own requests through `own`,
+   * which skips the hold. The whole counts as one request.
    */
   async apart(run: (own: SlotWay) => Promise<void>): Promise<void> {
     const held: (() => void)[] = [];
@@ -191,17 +191,17 @@ export class RouterSession {
     this.answered(sequence);
   }
 
-  /** Stands for the place behind the newest request, while that holds up what is asked next: another one once anything is asked. */
+  /** A token for the current hold while no request waits in it, else undefined. An unchanged token shows that nothing was asked since. */
   get end(): object | undefined {
     return this.held?.length === 0 ? this.held : undefined;
   }
 
-  /** What is asked waits for others of its session. */
+  /** Whether new requests are held behind earlier ones. */
   get isHeld(): boolean {
     return this.held !== undefined;
   }
 
-  /** The end of a request's road. */
+  /** Delivers a request's final outcome. */
   settle(groupId: number, request: Routed, outcome: RouteOutcome): void {
     if (outcome.kind === 'done' && outcome.at !== undefined) this.wrote(groupId, outcome.at);
     request.followed?.ended(outcome.kind);
@@ -214,7 +214,7 @@ export class RouterSession {
     if (this.waiting.length > 0) this.letGoOn(sequence);
   }
 
-  /** Runs when all that was asked so far is answered, whatever is asked meanwhile; in the order of these calls. */
+  /** Calls `run` when all requests made so far are answered; later ones don't delay it. Callbacks run in the order of these calls. */
   whenAnswered(run: () => void): void {
     if (this.unanswered === 0) run();
     else this.waiting.push({ upTo: this.sequence, left: this.unanswered, run });
@@ -239,5 +239,5 @@ export class RouterSession {
   }
 }
 
-/** Lanes that a session keeps although nothing is under way on them. */
+/** With this many lanes, a session drops its idle ones before it opens another. */
 const LANES_MAX = 256;

@@ -1,6 +1,6 @@
 /**
- * Which slots a command without keys has to do with, and how a SCAN gets from one to the next: in the order of the positions that they have, which
- * is not that of their numbers.
+ * Which slots a command without keys needs, and how a SCAN moves from one to the next: in the order of their key positions, not of their slot
+ * numbers.
  */
 import type { Args } from '../../commands/command.js';
 import { fromName, namesLike } from '../../commands/names.js';
@@ -24,7 +24,7 @@ import type { RouteOutcome } from './router.js';
 
 const POSITIONS_PER_HASH = 4294967296;
 
-/** The interval of names that a pattern may match; undefined where keys lie by hash: it may match any. */
+/** The interval of names that a pattern can match; undefined in a table by hash, where any slot may have a match. */
 export function namesAsked(table: Slots, pattern: Buffer | undefined): Interval | undefined {
   return isByRange(table) ? namesLike(pattern) : undefined;
 }
@@ -42,13 +42,13 @@ export function slotsWith(table: Slots, asked?: Interval): readonly number[] {
 
 export function slotOfCursor(table: Slots, argv: Args): number {
   const name = nameInCursor(argv[1]!);
-  // A slot by hash refuses it.
+  // A cursor that holds a name is invalid in a table by hash: slot 0 answers the error.
   if (name !== undefined) return isByRange(table) ? slotOf(table, name) : 0;
   const position = scanCursor(argv[1]!);
   if (!isByRange(table))
     return slotOf(table, Math.min(HASH_SLOTS - 1, Math.floor(position / POSITIONS_PER_HASH)));
   const slot = table.groups.findIndex(({ groupId }) => isOfGroup(position + 1, groupId));
-  // Also where the slot has been merged into another: then all comes once more.
+  // No group matches at the start, or after the cursor's slot was merged away: the scan then starts over, and repeats keys.
   return slot === -1 ? slotOf(table, namesOf(argv).from) : slot;
 }
 
@@ -56,7 +56,7 @@ function namesOf(argv: Args): Interval {
   return namesLike(scanOptions(argv).pattern);
 }
 
-/** Where a SCAN goes on that has come to the end of a slot. */
+/** The slot in which a SCAN continues after this one; undefined if no later slot can match. */
 function slotBehind(table: Slots, slot: number, argv: Args): number | undefined {
   const next = slotAfter(table, slot);
   if (next === undefined || !isByRange(table)) return next;
@@ -68,12 +68,12 @@ export function firstCursorIn(table: Slots, slot: number): number {
   return cursorAt(table, intervalOf(table, slot).from);
 }
 
-/** In a table by range a cursor names the slot that has the name, from its beginning. */
+/** The cursor for a position. In a table by range it can only point at the start of the slot that has the position. */
 function cursorAt(table: Slots, from: Position): number {
   return isByRange(table) ? firstCursorOf(groupOf(table, from)) : (from as number) * POSITIONS_PER_HASH + 1;
 }
 
-/** A slot's SCAN reply as the table's: the cursor leads on to the next slot. */
+/** Turns a slot's SCAN reply into the table's: at the end of the slot, the cursor points at the next one. */
 export function scanReply(reply: Reply, slot: number, table: Slots, argv: Args): Reply {
   if (reply.kind !== 'array') return reply;
   const [cursor, keys] = reply.items;
@@ -88,13 +88,13 @@ export function scanReply(reply: Reply, slot: number, table: Slots, argv: Args):
   return array([bulk(first), keys!]);
 }
 
-/** The same SCAN for the keys of an interval only: it begins no earlier. */
+/** Moves a SCAN's cursor forward to the start of the interval, if it is before it. */
 export function scanWithin(table: Slots, { from }: Interval, argv: Args): Args {
   const [scan, cursor, ...options] = argv as [Buffer, Buffer, ...Buffer[]];
   const reached = reachedBy(cursor, isByRange(table));
   if (reached !== undefined && !isBefore(reached, from)) return argv;
   const isNumber = nameInCursor(cursor) === undefined;
-  // A number by range says where it began, if it has begun.
+  // In a table by range only a replica can resolve a numeric cursor, so one that is not 0 stays as it is.
   if (isByRange(table) && isNumber && scanCursor(cursor) > 0) return argv;
   const first = isNumber ? Buffer.from(String(cursorAt(table, from))) : fromName(from as string);
   return [scan, first, ...options];
@@ -114,7 +114,7 @@ export function replyWithin(reply: Reply, own: Interval): Reply {
 
 const ENDED = bulk('0');
 
-/** The position from which a SCAN goes on; undefined: only a replica knows. */
+/** The position at which a cursor stands; undefined for a numeric cursor in a table by range, which only a replica can resolve. */
 function reachedBy(cursor: Buffer, byName: boolean): Position | undefined {
   const name = nameInCursor(cursor);
   if (name !== undefined || byName) return name;
@@ -139,7 +139,7 @@ const EMPTY_SLOTS_MAX = 64;
 
 export interface ScannedTable {
   readonly table: Slots;
-  /** Does this port speak of the slot? */
+  /** Whether the scan includes the slot: on the cluster port only some slots count. */
   isHere(slot: number): boolean;
   ask(slot: number, argv: Args, done: (outcome: RouteOutcome) => void): void;
 }

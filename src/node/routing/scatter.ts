@@ -24,7 +24,7 @@ import { namesAsked, slotOfCursor, slotsWith } from './scan-road.js';
 export interface Part {
   readonly slot: number;
   readonly argv: Args;
-  /** For each of the part's keys, its place among the command's keys. */
+  /** For each of the part's keys, its index among the command's keys. */
   readonly places: readonly number[];
 }
 
@@ -37,7 +37,7 @@ export type Plan =
       readonly keyCount: number;
     }
   | { readonly kind: 'scan'; readonly slot: number }
-  /** Slot by slot, until there is enough (range-walk.ts). */
+  /** Read slot by slot until the page is full (range-walk.ts). */
   | { readonly kind: 'range'; readonly interval: Interval }
   | { readonly kind: 'crossSlot' };
 
@@ -55,10 +55,10 @@ export function planOf(request: Request, table: Slots): Plan {
   return { kind: 'parts', parts: cut(request, slotOfEach), policy: row.policy, keyCount: keys.length };
 }
 
-/** Whether all that the command will read beside its keys lies in the slot, too. */
+/** Whether the keys that the command reads without declaring them (`row.reach`) lie in this slot too. */
 function reaches({ row, argv }: Request, slot: number, table: Slots): boolean {
   if (row.reach === undefined || table.slots === 1) return true;
-  // What begins alike may lie in several.
+  // In a table by range, keys with a common prefix may lie in several slots.
   if (isByRange(table)) return false;
   return row.reach(argv)?.every((word) => slotOfKey(table, word) === slot) === true;
 }
@@ -91,10 +91,10 @@ function cut({ row, argv }: Request, slotOfEach: readonly number[]): Part[] {
   return [...parts].map(([slot, part]) => ({ slot, ...part }));
 }
 
-/** `part`: its place in the plan. */
+/** `part`: the index in the plan's `parts`. */
 export type AskPart = (part: number, argv: Args, done: (outcome: RouteOutcome) => void) => void;
 
-/** The same command in each of these tables, as one with parts; and whose each part is. */
+/** One plan that runs the command in each of these tables; `tableOf` gives the table of each part. */
 export function planOverTables(
   tables: readonly TableInfo[],
   { row }: Request,
@@ -119,7 +119,7 @@ export function runParts(
   ask: AskPart,
   answer: (reply: Reply) => void,
   isByRange: (part: number) => boolean,
-  /** Runs the whole anew where a part can't be told from others' any more; false: that won't help. */
+  /** Restarts the whole read after a part was refused as `moved`. False: it was not restarted, and the refusal is the answer. */
   anew: () => boolean,
 ): void {
   const outcomes: RouteOutcome[] = new Array(plan.parts.length);
@@ -138,7 +138,7 @@ export function runParts(
   });
 }
 
-/** The merged answer of all parts, in the order of `parts`. The dice choose where one part's answer stands for all. */
+/** Merges the parts' outcomes, given in the order of `parts`. `random` picks the reply where one part answers for all (RANDOMKEY). */
 export function merge(
   row: CommandRow,
   plan: Plan & { kind: 'parts' },
@@ -152,7 +152,7 @@ export function merge(
   return { kind: 'unknown' };
 }
 
-/** A part that answers an error did nothing; where another part of a write did, the whole is not "not done". */
+/** A part that answers an error had no effect. If other parts of a write succeeded, an error would be false: the outcome is unknown. */
 function mergeDone(
   row: CommandRow,
   plan: Plan & { kind: 'parts' },
@@ -187,14 +187,14 @@ function mergeReplies(plan: Plan & { kind: 'parts' }, replies: readonly Reply[],
   }
 }
 
-/** SCRIPT EXISTS: of each item, whether all parts have it. */
+/** SCRIPT EXISTS: for each script, whether all slots have it. */
 function inAll(replies: readonly Reply[]): Reply[] {
   const lists = replies.map((reply) => (reply.kind === 'array' ? reply.items : []));
   const isThere = (item: Reply | undefined): boolean => item?.kind === 'integer' && item.value === 1;
   return (lists[0] ?? []).map((_, at) => integer(lists.every((items) => isThere(items[at])) ? 1 : 0));
 }
 
-/** RANDOMKEY: of the slots that have a key. */
+/** RANDOMKEY: the reply of a random slot among those that have a key. */
 function oneOf(replies: readonly Reply[], random: Random): Reply {
   const found = replies.filter((reply) => reply.kind !== 'null');
   return found[random.below(Math.max(1, found.length))] ?? NULL;

@@ -1,9 +1,8 @@
 /**
- * Commands of a session that a slot did not do, because their keys, or some of them, are another slot's since it was split or merged: the same once
- * more, where they are now.
+ * Reroutes a session's commands that a slot refused because a split or merge had moved some or all of their keys.
  *
- * In the order in which they come here: one that has to wait holds up those behind it. One whose keys have been parted goes over several slots: after
- * the answers to those before it, and before those behind it.
+ * Commands go on in the order in which they arrive here; one that must wait blocks those behind it. A command whose keys now lie in several slots
+ * runs as a unit, alone: after the earlier commands are answered, and before the later ones are sent.
  */
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args, CommandRow } from '../../commands/command.js';
@@ -18,7 +17,7 @@ import { merge, type Plan, planOf } from './scatter.js';
 
 type Done = (outcome: RouteOutcome) => void;
 
-/** `slot`: of this table. `untilMs`: after that nothing is tried once more. */
+/** Sends a command to a slot of `table`. `untilMs`: the deadline for further retries. */
 export type RouteAnew = (
   table: TableInfo,
   slot: number,
@@ -30,16 +29,16 @@ export type RouteAnew = (
 /** Runs a command as a unit over the slots of its keys. */
 export type RunOver = (table: TableInfo, request: Request) => Promise<RouteOutcome>;
 
-/** Before one that has been sent on is sent on again, and nothing new is known here. */
+/** Pause before a command is rerouted a second time, while the topology here still shows its slot unchanged. */
 const AGAIN_MS = 20;
 
 export interface SentBack {
   readonly table: TableInfo;
-  /** As which it was known. */
+  /** The slot that refused the command, as numbered in `table`. */
   readonly slot: number;
   readonly row: CommandRow;
   readonly argv: Args;
-  /** undefined: it was not sent on before. */
+  /** The deadline for retries; undefined if the command has not been rerouted yet. */
   readonly untilMs: number | undefined;
   readonly done: Done;
 }
@@ -54,9 +53,9 @@ interface SentOnHost {
 
 export class SentOn {
   private readonly waiting: SentBack[] = [];
-  /** Requests that are sent on, and neither answered nor back here. */
+  /** Number of rerouted requests that are neither answered nor back in `waiting`. */
   private underWay = 0;
-  /** Nothing may go yet: the first rests, or one goes over several slots. */
+  /** The queue is blocked: `goOn` is running, the first command pauses, or one runs over several slots. */
   private isBusy = false;
 
   constructor(
@@ -72,8 +71,8 @@ export class SentOn {
   }
 
   /**
-   * One that is back for the second time came before all that wait for the first. It is not under way until it is sent on again: else one that goes
-   * over several slots would wait for it, and it for that one.
+   * Queues a command that was refused again, ahead of those refused only once, which are newer. It stops counting as under way: otherwise it and
+   * a command over several slots could wait for each other.
    */
   private addAgain(back: SentBack, untilMs: number): void {
     this.underWay--;
@@ -85,7 +84,7 @@ export class SentOn {
     this.waiting.splice(before, 0, { ...back, untilMs, done });
   }
 
-  /** `isRested`: the first has waited. */
+  /** `isRested`: the first command has just had its pause. */
   private goOn(isRested: boolean): void {
     if (this.isBusy) return;
     this.isBusy = true;
@@ -201,7 +200,7 @@ function planWithin(table: TableInfo, own: Interval, request: Request): Plan {
   if (plan.kind === 'range') return { ...plan, interval: overlapOf(plan.interval, own) };
   if (plan.kind !== 'parts') return plan;
   const slots = slotsWith(table, own);
-  // A slot that has others' keys as well can't count these alone.
+  // A sum would be wrong if a slot also has keys outside the interval.
   const isExact = slots.every((slot) =>
     isSame(overlapOf(intervalOf(table, slot), own), intervalOf(table, slot)),
   );
@@ -210,7 +209,7 @@ function planWithin(table: TableInfo, own: Interval, request: Request): Plan {
   return { ...plan, parts };
 }
 
-/** As the slot would have answered that had these keys: the asker takes its end for theirs. */
+/** Shapes a SCAN reply as if the original slot, with interval `own`, had given it: cursor 0 means the end of that interval. */
 function continued(
   outcome: RouteOutcome,
   slot: number,

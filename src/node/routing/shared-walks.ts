@@ -1,7 +1,7 @@
 /**
  * Walks through all keys (KEYS), one at a time for all clients of a node: each reads the whole table, and holds all that it finds.
  *
- * Clients that ask for the same while others wait get the reply of one walk. It begins after all of them have asked, so it meets every key that
+ * Clients that wait for the same walk share its reply. It begins after all of them have asked, so it meets every key that
  * was there when each of them did.
  */
 import type { Reply } from '../../resp/reply.js';
@@ -10,11 +10,11 @@ type Answer = (reply: Reply) => void;
 type Walk = (answer: Answer) => void;
 
 export class SharedWalks {
-  /** Walks that have not begun, by what is asked for, the oldest first. */
+  /** Walks that have not begun, by name, oldest first. */
   private readonly waiting = new Map<string, { readonly walk: Walk; readonly answers: Answer[] }>();
   private isWalking = false;
 
-  /** `what` names the walk: two of one name find the same. */
+  /** Queues a walk. `what` is its name: walks of the same name must give the same reply. */
   take(what: string, walk: Walk, answer: Answer): void {
     const sameWalk = this.waiting.get(what);
     if (sameWalk !== undefined) sameWalk.answers.push(answer);

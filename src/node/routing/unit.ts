@@ -16,7 +16,7 @@ export interface Watched extends WatchedKeys {
   readonly groupId: number;
 }
 
-/** What one table is asked for. */
+/** One command of a unit, with its table. */
 export interface TableCommand {
   readonly tableId: number;
   readonly argv: Args;
@@ -24,14 +24,14 @@ export interface TableCommand {
   readonly user?: ScriptUser | undefined;
 }
 
-/** Asked of the leader of its home, in place of a group: no slot runs it (units/units.ts). */
+/** Sent to the leader of the unit's home in place of a group of commands. No slot runs it: units/units.ts drives it. */
 export interface Unit {
   readonly kind: 'unit';
   readonly watched: readonly Watched[];
   readonly commands: readonly TableCommand[];
 }
 
-/** Keys by the group that has them: the same name may be there in several tables. */
+/** The keys to lock, by group: the same key name may exist in several tables. */
 export type LocksByGroup = ReadonlyMap<number, Lock>;
 
 export interface KeyOfGroup {
@@ -39,7 +39,7 @@ export interface KeyOfGroup {
   readonly key: Buffer;
 }
 
-/** As they are gathered: one map a group, filled in place, for a transaction may have a hundred thousand keys. */
+/** The mutable form, filled in place: a transaction may have a hundred thousand keys. */
 type OpenLocks = Map<number, Map<string, LockMode>>;
 
 function addKey(locks: OpenLocks, groupId: number, key: Buffer, mode: LockMode): void {
@@ -67,7 +67,7 @@ export function joinedLocks(all: Iterable<LocksByGroup>): LocksByGroup {
   return locks;
 }
 
-/** The keys that its commands name, and those that it watches: shared where nothing changes them, if all nodes know of that. */
+/** Locks for the keys that a unit names or watches. Keys that are only read get shared locks if `mayShare`: all nodes must support them. */
 export function declaredLocks(
   { watched, commands }: Unit,
   machine: Pick<StateMachine<unknown>, 'keys' | 'keysRead'>,
@@ -82,7 +82,7 @@ export function declaredLocks(
     const read = new Set(machine.keysRead?.(argv).map(nameOf));
     for (const key of machine.keys(argv))
       addKey(locks, groupOfKey(table, key), key, read.has(nameOf(key)) ? shared : 'exclusive');
-    // What MOVE and COPY make in another table.
+    // The destination key of a MOVE or COPY into another table.
     const made = keyElsewhere(argv);
     if (made !== undefined) addKey(locks, groupOfKey(tableOf(made.tableId), made.key), made.key, 'exclusive');
   }
@@ -90,8 +90,8 @@ export function declaredLocks(
 }
 
 /**
- * Where most of the keys are, by the group of each: those need not travel. The first among equals, so that units with keys in common
- * mostly have their home in common, too. A unit that only reads waits for no other, and prefers a home that is near.
+ * Chooses a unit's home from the group id of each key: the group with the most keys, since those need not travel. The lowest id wins a tie, so
+ * that units with keys in common mostly share a home. A read-only unit waits for no other, so in a tie it prefers a group that `isNear`.
  */
 export function homeOf(
   groupIds: readonly number[],

@@ -2,8 +2,8 @@
  * WAIT: how many other members have a connection's last writes on their disks, asked of the leader of each group that it wrote to.
  *
  * A leader holds the question until there are enough, for a second at most: so a connection that is gone, or another leader, is
- * noticed within that time, however long the client waits. Over several groups the least counts. A write that is lost with its
- * leader is nowhere, and will never be anywhere: then there is nothing to wait for.
+ * noticed within that time, however long the client waits. Over several groups the lowest count is the answer. If a write was lost with its
+ * leader, no replica will ever have it, and the wait ends at once.
  */
 
 import type { Env } from '../../env.js';
@@ -19,7 +19,7 @@ export interface WaitsParts {
   readonly local: LocalSlots;
   readonly forwarder: Forwarder;
   readonly leaders: Leaders;
-  /** Its keys are another group's, for good. */
+  /** Whether the group no longer exists, because another one has taken over its keys. */
   isGone(groupId: number): boolean;
 }
 
@@ -31,10 +31,10 @@ export interface WaitWish {
 }
 
 const ROUND_MS = 1000;
-/** Without a leader, or after a refusal. */
+/** Longest wait for a leader before the next attempt. */
 const RETRY_MS = 50;
 
-/** The least over all groups; resolves when it is enough, can't become enough, or time is over. */
+/** Resolves to the lowest count over all groups, once it is enough, a write is lost, or the time is over. */
 export function countAcks(
   parts: WaitsParts,
   writes: ReadonlyMap<number, LogPlace>,
@@ -54,7 +54,7 @@ class Wait {
     private readonly writes: ReadonlyMap<number, LogPlace>,
     private readonly desired: WaitWish,
   ) {
-    // A client that waits for no replicas gets the number that there is.
+    // WAIT 0 only reports the current count, so one round is enough.
     const timeoutMs = desired.needed > 0 ? desired.timeoutMs : Math.min(desired.timeoutMs, ROUND_MS);
     this.deadlineMs = parts.env.monotonicMs() + timeoutMs;
   }
@@ -68,7 +68,7 @@ class Wait {
 
   private async follow(groupId: number, at: LogPlace): Promise<void> {
     while (!this.over) {
-      // Before it was merged into another, its members had all of its log.
+      // The group was merged away, and its members had its whole log before that.
       if (this.parts.isGone(groupId)) return void this.counts.set(groupId, this.desired.needed);
       const leader = this.parts.leaders.of(groupId);
       const answer = leader === undefined ? REFUSED : await this.ask(leader, groupId, at);
@@ -92,7 +92,7 @@ class Wait {
     });
   }
 
-  /** Or after a while all the same. */
+  /** Resolves when a leader is known, or after RETRY_MS. */
   private async leaderKnown(groupId: number): Promise<void> {
     const { env, leaders } = this.parts;
     await new Promise<void>((resolve) => {

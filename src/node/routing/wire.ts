@@ -1,11 +1,11 @@
 /**
- * What nodes say on the request and reply lanes: forwarded client requests, the question who leads, the question of a member
- * that is no longer desired, whether its group has removed it, and that of WAIT, how many members have an entry on disk.
+ * The messages on the request and reply lanes between nodes: forwarded client requests, and queries for a group's leader, for whether a group has
+ * removed a member, and for how many members have an entry on disk (WAIT).
  *
  *   request  u8 version (1) | u8 kind | varint requestId | varint groupId | ...
  *     execute  varint expectedTerm | varint remainingMs | text session | u8 read/write | u8 form | commands | of form 3: varint part
  *              form: 0 lone, 1 atomic, 2 lone and its reply may come in parts, 3 likewise and its client waits if there is nothing for it;
- *              16 more: 24 bytes follow at the end, a trace that it belongs to (ops/tracer.ts); 32 more: before that the interval of
+ *              16 more: 24 bytes follow at the end, a trace that it belongs to (measures/tracer.ts); 32 more: before that the interval of
  *              keys that it is meant for (slot/model/position.ts)
  *     leader   nothing more
  *     standing varint memberId | varint term, the member's own
@@ -20,7 +20,7 @@
  *     standing u8 verdict | varint term
  *     acks     varint count | u8 lost
  *     woken    varint groupId | text session | varint part: there is something for a client that waits; without a session: all that wait
- *              there from this node are to ask again. Nobody's answer: requestId is 0
+ *              there from this node are to ask again. It answers no request: requestId is 0
  *
  * A request is executed where it arrives or refused: it is never forwarded again, so hops are bounded by construction.
  */
@@ -34,7 +34,7 @@ import { CONTEXT_BYTES } from '../measures/tracer.js';
 import { type Asked, isAtomic, readAsked, writtenAsked } from './asked.js';
 
 const VERSION = 1;
-/** The forms of an `execute`, and what is added to one that is followed. */
+/** The forms of an `execute`, and the flags added to them for a trace and for an interval. */
 const [LONE, ATOMIC, IN_PARTS, WAITING, TRACED, MEANT] = [0, 1, 2, 3, 16, 32] as const;
 const REASONS: readonly RefusalReason[] = [
   'notLeader',
@@ -57,9 +57,9 @@ export type WireRequest =
       readonly session: string;
       readonly access: 'read' | 'write';
       readonly group: Asked;
-      /** The sender understands a reply in parts; a version that knows none takes this for a lone command like others. */
+      /** The sender accepts a reply in parts. A version without parts reads this form as an ordinary lone command. */
       readonly takesParts?: true;
-      /** Its client waits if there is nothing for it: which part of its call this is. */
+      /** Set for a blocking command: the number of this part of the client's call. */
       readonly waits?: number | undefined;
       /** Set for a table that has been split (slot/requests/request.ts). */
       readonly meant?: Interval | undefined;
@@ -189,7 +189,7 @@ export function decodeRequest(bytes: Buffer): WireRequest {
   return request;
 }
 
-/** In the making. Spread out of another one and added to, it takes over a microsecond more (docs/performance.md). */
+/** A mutable request, filled in place: spreading it into a new object costs over a microsecond more (docs/performance.md). */
 type Execute = { -readonly [Name in keyof Executed]: Executed[Name] };
 type Executed = WireRequest & { kind: 'execute' };
 
@@ -284,7 +284,7 @@ export function decodeReplyMessage(bytes: Buffer): WireReply {
     case 'leader':
       return { kind, requestId, leaderNodeId: input.varint(), term: input.varint() };
     case 'standing': {
-      // What a later version may say proves nothing here.
+      // A verdict that only a later version knows counts as `unknown`.
       const verdict = VERDICTS[input.u8()] ?? 'unknown';
       return { kind, requestId, verdict, term: input.varint() };
     }

@@ -1,13 +1,11 @@
-/**
- * Brings what a unit did to the slots that are not its home, as often as it takes, and lets the home forget the unit when all have it.
- */
+/** Delivers a committed unit's effects to the slots other than its home, with retries. When all have them, the home forgets the unit. */
 import type { Env } from '../../env.js';
 import { stepGroup } from '../../slot/model/group.js';
 import type { SlotEffects, Step } from '../../slot/model/steps.js';
 import { askSlot } from '../routing/ask-slot.js';
 import type { RouterSession } from '../routing/router.js';
 
-/** After a slot without a leader, or one that didn't answer. */
+/** Pause before a failed write is retried. */
 const AGAIN_MS = 200;
 
 export class Finisher {
@@ -17,9 +15,9 @@ export class Finisher {
   constructor(
     private readonly env: Env,
     private readonly session: () => RouterSession,
-    /** Whether it is this node's business: whoever leads the home next finds in its log what is left to do. */
+    /** Whether this node leads the home. If not, the next leader finds the unfinished units in the home's log. */
     private readonly leads: (home: number) => boolean,
-    /** The group was merged into another, which it could not be with anything left to do. */
+    /** Whether the group was merged into another. A merge waits for all units, so nothing is left to deliver there. */
     private readonly isGone: (groupId: number) => boolean,
   ) {}
 
@@ -27,7 +25,7 @@ export class Finisher {
     this.closed = true;
   }
 
-  /** Does nothing for a unit that it is busy with. */
+  /** Does nothing if the unit is already being finished. */
   finish(unit: string, home: number, others: readonly SlotEffects[]): void {
     if (this.units.has(unit)) return;
     this.units.add(unit);
@@ -42,7 +40,7 @@ export class Finisher {
       await this.write(home, home, { kind: 'forget', unit });
   }
 
-  /** Repeated until it is done: a second time it changes nothing. False: another node leads the home, and goes on with it. */
+  /** Retries a step until it is done; steps are idempotent. False: this node stops or no longer leads the home, and the next leader goes on. */
   private async write(home: number, groupId: number, step: Step): Promise<boolean> {
     const group = stepGroup(step);
     while (!this.closed && this.leads(home)) {

@@ -1,9 +1,9 @@
 /**
- * Takes the locks of one unit, in several slots, so that units never wait for each other in a circle.
+ * Takes one unit's locks in several slots without deadlock.
  *
- * All slots are asked at once, and none of them waits. Where one refuses, because another unit has a key, the unit keeps only what
- * stands before that slot in the order of groups, waits there, and asks for the rest at once again. So whoever waits holds nothing
- * that comes later, and two units in each other's way cost a few more rounds and no deadlock.
+ * All slots are asked at once, without waiting. If one refuses because another unit has a key, this unit keeps only its locks in groups with
+ * lower ids, waits at that slot, and then asks the remaining slots at once again. A waiting unit thus holds no lock in a later group, so a
+ * conflict costs a few more rounds and never a deadlock.
  */
 import type { Reply } from '../../resp/reply.js';
 import { type Group, stepGroup } from '../../slot/model/group.js';
@@ -18,9 +18,9 @@ export type Failure = Exclude<RouteOutcome, { kind: 'done' }>;
 
 export interface LockSetHost {
   readonly watched: readonly Watched[];
-  /** Writes to a group, in the order in which it is asked. */
+  /** Writes to a group. Writes to the same group keep their order. */
   write(groupId: number, group: Group): Promise<RouteOutcome>;
-  /** What was found at a key that is now locked. */
+  /** Receives the record of a key that is now locked; undefined if the key doesn't exist. */
   found(groupId: number, row: Buffer, value: Buffer | undefined): void;
 }
 
@@ -42,7 +42,7 @@ export class LockSet {
     return this.held.get(groupId)?.get(name);
   }
 
-  /** From nothing. */
+  /** Takes all wanted locks, waiting where necessary. The unit must hold none yet. */
   async takeAll(wanted: LocksByGroup): Promise<Failure | undefined> {
     const groups = [...wanted].sort(([one], [other]) => one - other);
     for (let first = 0; first < groups.length; ) {
@@ -61,7 +61,7 @@ export class LockSet {
     return undefined;
   }
 
-  /** Beside what it has, so without waiting. False: it has nothing any more, and must begin anew. */
+  /** Takes further locks without waiting, which could deadlock. False: that failed, all locks were released, and the unit must start over. */
   async takeMore(wanted: LocksByGroup): Promise<boolean> {
     const more = [...wanted].filter(([groupId, lock]) => lock.size > 0 || !this.locked.has(groupId));
     const failures = await this.takeAtOnce(more);
@@ -70,7 +70,7 @@ export class LockSet {
     return false;
   }
 
-  /** Also where it is not known whether there is a lock. What the messages don't reach lets go by itself (orphan-locks.ts). */
+  /** Releases all locks, also those of unknown outcome. If a release is lost, the slot's leader clears the lock later (orphan-locks.ts). */
   letAllGo(): void {
     for (const groupId of this.locked) this.letGo(groupId);
   }

@@ -1,9 +1,9 @@
 /**
- * Looks after units that nobody drives: their leader is gone, or a message was lost.
+ * Cleans up after units that no node drives any more, because their leader is gone or a message was lost.
  *
- * The leader of a home finishes the units that its log says are done. The leader of any slot with a lock that has stood for a while asks
- * the unit's home: where neither its log nor the leader's memory knows the unit, it never will be done, and the lock goes. A home
- * lets go of its own locks in the same way, and by that makes sure that no commit can follow.
+ * A home's leader finishes the units that its log shows as committed. The leader of any slot with an old lock asks the unit's home: if neither
+ * the home's log nor its leader's memory knows the unit, it can never commit, and the lock is released. A home releases its own locks in the same
+ * way, which rules out a later commit.
  */
 import { stepGroup } from '../../slot/model/group.js';
 import { decodeKept, keptName, keptUnits } from '../../slot/model/kept-units.js';
@@ -14,11 +14,11 @@ import type { RouteOutcome, RouterSession } from '../routing/router.js';
 import type { NodeSlot } from '../world/node-slot.js';
 import type { Finisher } from './finisher.js';
 
-/** Between two looks; a lock that is there at both is asked for. */
+/** Interval between two checks. A lock that is present at both counts as old. */
 export const LOOK_MS = 300;
 
 export class OrphanLocks {
-  /** Locks that were there at the last look, by group. */
+  /** Locks present at the last check, as `groupId/unit`. */
   private seen = new Set<string>();
 
   constructor(
@@ -26,14 +26,14 @@ export class OrphanLocks {
     private readonly finisher: Finisher,
     private readonly session: () => RouterSession,
     private readonly isUnderWay: (unit: string) => boolean,
-    /** The group was merged into another: it had nothing to finish any more. */
+    /** Whether the group was merged into another, which implies that it had no unit left to finish. */
     private readonly isGone: (groupId: number) => boolean,
   ) {}
 
   look(): void {
     const seen = new Set<string>();
     for (const slot of this.replicas.all) {
-      // Before that its state may lack what former leaders have logged.
+      // Until a leader has applied an entry of its own term, its state may lack entries of former leaders.
       if (!slot.isLeader || slot.appliedTo.term !== slot.raft.term) continue;
       this.finishKept(slot);
       for (const unit of slot.state.locks.unitsHere) {
@@ -62,8 +62,8 @@ export class OrphanLocks {
   }
 
   /**
-   * A home that is being merged into another slot answers nobody until that is done, which waits for all locks to go. Nothing is logged there any
-   * more: a unit that its log doesn't remember was not done, and never will be.
+   * Whether the home is being merged away and has no trace of the unit. Such a home answers no request until the merge ends, and the merge waits
+   * for all locks, so the local replica is read instead. The home logs nothing more: a unit that it doesn't know can never commit.
    */
   private hasLeftWithout(home: number, unit: string): boolean {
     const state = this.replicas.get(home)?.state;
@@ -76,7 +76,7 @@ export class OrphanLocks {
   }
 }
 
-/** Each unit is named after it. */
+/** A unit's id begins with the group id of its home. */
 function homeOf(unit: string): number {
   return Number(unit.slice(0, unit.indexOf('.')));
 }

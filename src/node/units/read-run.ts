@@ -1,9 +1,8 @@
 /**
  * One unit that only reads, over several slots, without locks and without an entry in any log (docs/units.md).
  *
- * It reads its keys, each slot at a moment of its own, and then asks each slot whether what it has read there is still so. If it is, all of it
- * was so at one moment: after the last reply to the first question, and before the second question was asked anywhere. What was read alone,
- * after all the rest, need not be asked for again: the moment of that reading is the one at which the others must be unchanged.
+ * The run reads each slot's keys at a different moment, and then asks each slot whether they are unchanged. If they are, all values held at one
+ * moment: after the last read, and before the first check. A read that ran alone, after all others, needs no check: it is itself that moment.
  */
 import { error, type Reply } from '../../resp/reply.js';
 import { stepGroup } from '../../slot/model/group.js';
@@ -23,29 +22,29 @@ export type ReadRunParts = Pick<
   UnitRunParts,
   'env' | 'machine' | 'home' | 'topology' | 'unit' | 'locks' | 'nowMs' | 'internal' | 'isFollowed' | 'ask'
 > & {
-  /** It has a script of which that is not known. */
+  /** The unit has a command, such as a script, that may turn out to write. */
   readonly mayWrite: boolean;
 };
 
-/** `changed`: something was, while it read. `writes`: a script has changed keys, so the unit needs locks. */
+/** `changed`: keys changed during the run. `writes`: the unit needs locks, for example because a script changed keys. */
 export type ReadOutcome = Ran | 'changed' | 'writes' | Extract<RouteOutcome, { kind: 'refused' }>;
 
-/** A slot did not answer what it was asked. */
+/** Ends the run when a slot refuses a read or reports a change. */
 class NotSeen extends Error {
   constructor(readonly outcome: Extract<ReadOutcome, 'changed' | { kind: 'refused' }>) {
     super();
   }
 }
 
-/** In one request. */
+/** Keys in one request. */
 const KEYS_MAX = 4096;
 
 export class ReadRun {
   private readonly seen = new Map<number, SeenKeys[]>();
-  /** Readings so far, and those of them that are under way. */
+  /** Reads started so far, and how many of them are under way. */
   private readings = 0;
   private underWay = 0;
-  /** What was read last, while nothing else was being read. */
+  /** The last read, if it overlapped no other. */
   private last: SeenKeys | undefined;
   private readonly tables: UnitTables;
 
@@ -68,7 +67,7 @@ export class ReadRun {
         return outcome.kind === 'done' ? outcome.replies[0]! : error('');
       });
       const ran = await new UnitCommands(this.tables, whole, host).run(unit.commands, locks);
-      // Such a command needs what only one whole slot has: the run with locks says so.
+      // A command needs a whole table in one slot. The run with locks reports that error.
       if (!('txns' in ran)) return 'writes';
       if (this.parts.mayWrite && ran.txns.changedKeys.length > 0) return 'writes';
       const [isQuiet] = await Promise.all([whole?.areQuiet(), this.askAgain(whole === undefined)]);
@@ -81,7 +80,7 @@ export class ReadRun {
     }
   }
 
-  /** Where there are two slots, the one elsewhere is read last, and alone: that saves a journey there. */
+  /** Reads the declared keys. With one remote slot, that one is read last and alone, which saves the round trip of its check. */
   private async seeAllDeclared(locks: LocksByGroup): Promise<void> {
     const { home } = this.parts;
     const atHome = locks.get(home);
@@ -118,7 +117,7 @@ export class ReadRun {
     return rows;
   }
 
-  /** Records, or pages of keys whose records it has seen. */
+  /** Reads records, or pages of keys whose records were read before. */
   private async read(groupId: number, rows: readonly Buffer[]): Promise<Reply> {
     if (!isPageRow(rows[0]!)) {
       const keys = rows.map((row) => parseRecordKey(keyInState(0, row)).key);
@@ -128,7 +127,7 @@ export class ReadRun {
     return { kind: 'array', items: [...(await this.ask(groupId, { kind: 'compareKeys', seen, rows }))] };
   }
 
-  /** Throws unless all is as it was. `butLast`: what was read last counts as it is. */
+  /** Throws NotSeen if a key has changed since it was read. `butLast`: skip the check of the last read. */
   private async askAgain(butLast: boolean): Promise<void> {
     const asked = [...this.seen].map(async ([groupId, all]) => {
       const seen = butLast ? all.filter((one) => one !== this.last) : all;

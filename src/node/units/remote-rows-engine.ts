@@ -1,8 +1,8 @@
 /**
- * The rows of a table's keys in several slots, as the engine of the state on which a unit runs: what the run lacks is asked of the slots' leaders.
+ * The read-only engine under a unit's state: it fetches a table's rows from the leaders of their slots.
  *
- * A locked key's rows stay as they are until the unit lets go. Of a key that is not locked the record may be seen, so that the run gets
- * on and shows what else it needs; its result then counts for nothing. Pages of such a key may be gone at any moment, and are not asked for.
+ * A locked key's rows don't change until the unit releases it. The record of an unlocked key may be read too, so that the run goes on and shows
+ * what else it needs; that run's result is discarded. Pages of an unlocked key may vanish at any moment, and are never fetched.
  */
 import { grouped } from '../../grouped.js';
 import type { Reply } from '../../resp/reply.js';
@@ -15,12 +15,12 @@ import type { Engine, EngineIterator } from '../../storage/engine/engine.js';
 import { sliced } from './sliced.js';
 
 export interface RemoteRowsHost {
-  /** `name`: the row's, which is an engine key without its state. */
+  /** `name`: the row's engine key without the state id. */
   groupOf(name: Buffer): number;
   isLocked(groupId: number, name: string): boolean;
-  /** Throws where the run has seen more than it may. */
+  /** Counts fetched bytes; throws when the unit exceeds its limit. */
   sees(bytes: number): void;
-  /** The reply of the group's leader. `unit`: which has locked their keys; undefined: these are records, and nobody has. */
+  /** Reads rows from the group's leader. `unit` holds the locks on their keys; undefined: the rows are records of unlocked keys. */
   readRows(groupId: number, unit: string | undefined, rows: readonly Buffer[]): Promise<Reply>;
 }
 
@@ -39,7 +39,7 @@ interface Missing {
 
 export class RemoteRowsEngine implements Engine {
   private readonly unlocked = new Set<string>();
-  /** Generations of their pages. */
+  /** Generations of the unlocked keys, by which their pages are recognized. */
   private readonly unlockedLives = new Set<string>();
   private readonly kept = new Map<string, Buffer | undefined>();
 
@@ -48,18 +48,18 @@ export class RemoteRowsEngine implements Engine {
     private readonly host: RemoteRowsHost,
   ) {}
 
-  /** What came with a lock. */
+  /** Caches a row that came with the reply to a lock. */
   offer(name: Buffer, row: Buffer | undefined): void {
     this.kept.set(nameOf(name), row);
   }
 
-  /** Nothing is locked any more. */
+  /** Drops all cached rows, after the unit has released its locks. */
   forget(): void {
     this.kept.clear();
     this.takeUnlocked();
   }
 
-  /** Names of keys that were seen since the last call, and that nobody has locked. */
+  /** Names of the keys that were read without a lock since the last call. */
   takeUnlocked(): readonly string[] {
     const names = [...this.unlocked];
     this.unlocked.clear();
@@ -100,7 +100,7 @@ export class RemoteRowsEngine implements Engine {
 
   async close(): Promise<void> {}
 
-  /** Pages are asked for after their key's record: those of which no unlocked record has told are of locked keys. */
+  /** A page is fetched after its key's record, so it belongs to a locked key unless an unlocked record has named its generation. */
   private isLocked(groupId: number, key: Buffer, name: Buffer): boolean {
     if (isPageRow(name)) {
       if (this.unlockedLives.has(generationOfPageKey(key).name)) throw new LockFirst();

@@ -1,8 +1,8 @@
 /**
- * Runs a unit's commands in the home's memory, one after the other, on what the unit has locked.
+ * Runs a unit's commands in order, in the memory of its home's leader, on the keys that the unit has locked.
  *
- * Where a command lacks something, that is loaded and this command alone runs again: so a unit takes as long as its commands together. The
- * event loop has its turns in between, and other clients are served while a large unit runs.
+ * When a command misses data, that is loaded and only this command runs again, so the cost stays linear in the number of commands. The run yields
+ * to the event loop between commands, so that other clients are served during a large unit.
  */
 import { FEATURE_LEVEL } from '../../cluster/features.js';
 import { type Env, isTurnSpent, nextTurn } from '../../env.js';
@@ -23,11 +23,11 @@ export interface CommandsHost {
   readonly home: number;
   /** Slot time of the home. */
   readonly nowMs: number;
-  /** Seeds the unit's dice: each run must throw alike, or it would want other keys each time. */
+  /** Seeds the unit's random numbers. Each run must draw the same ones, or it could need other keys each time. */
   readonly seed: number;
-  /** Somebody wants to hear what is done to keys. */
+  /** Whether keyspace events must be recorded. */
   readonly isFollowed: boolean;
-  /** What the home remembers under a name. */
+  /** Reads an internal record of the home slot, such as a script. */
   internal(name: string): Buffer | undefined;
 }
 
@@ -36,9 +36,9 @@ export interface Ran {
   readonly txns: UnitTxns;
 }
 
-/** Loaded between two looks at the clock. */
+/** Keys loaded between two checks of the turn's time. */
 const LOADED_AT_ONCE = 256;
-/** Commands that are looked at for what they lack, while one lacks something. */
+/** When a command misses data, at most this many later commands are tried to find what they miss. */
 const AHEAD_MAX = 32;
 
 export class UnitCommands {
@@ -48,7 +48,7 @@ export class UnitCommands {
 
   constructor(
     private readonly tables: UnitTables,
-    /** undefined: some nodes know of no such looks. */
+    /** undefined: the cluster's feature level doesn't allow reading whole slots. */
     private readonly whole: WholeSlots | undefined,
     private readonly host: CommandsHost,
   ) {
@@ -59,7 +59,7 @@ export class UnitCommands {
     this.txns = new UnitTxns(tables, { stateOf, isCounted, homeTableId, nowMs, isFollowed, internal });
   }
 
-  /** `locked`: what it has locked, and so will need. An error in place of all replies where it can't be run. */
+  /** `locked`: the keys to preload. Resolves to a single error instead of the replies if the unit can't run over several slots. */
   async run(commands: readonly TableCommand[], locked: LocksByGroup): Promise<Ran | Reply> {
     await this.loadLocked(locked);
     const replies: Reply[] = [];
@@ -72,7 +72,7 @@ export class UnitCommands {
     return { replies, txns: this.txns };
   }
 
-  /** Adds its reply, or answers what it lacks: then nothing of it stands. */
+  /** Runs a command and adds its reply. If it misses data, it is rolled back and the fault is returned. */
   private runOne(command: TableCommand, replies: Reply[]): TableFault | undefined {
     const { ran, back } = this.attempt(command, replies.length);
     if (ran instanceof TableFault || ran.failed) back();
@@ -81,7 +81,7 @@ export class UnitCommands {
     return undefined;
   }
 
-  /** `back` undoes it. */
+  /** Runs a command; `back` rolls it back. */
   private attempt(
     { tableId, argv, user }: TableCommand,
     at: number,
@@ -111,8 +111,8 @@ export class UnitCommands {
   }
 
   /**
-   * Also the keys that the next commands lack, as far as they show them without what this one does: each would cost a journey to other slots. It is
-   * left where that finds nothing, as where each command depends on the one before it.
+   * Loads what the fault names, and with it the records that the next commands miss in a trial run, to save round trips. Looking ahead stops for
+   * good once it finds nothing, as when each command depends on the one before. Returns the result of `load`.
    */
   private async loadAhead(
     fault: TableFault,
@@ -135,7 +135,7 @@ export class UnitCommands {
     return this.load(fault);
   }
 
-  /** False where a run needs what only one whole slot has. */
+  /** Loads what a command missed. False if that can't be had from several slots. */
   private async load({ tableId, needs }: TableFault): Promise<boolean> {
     const state = this.stateOf(tableId);
     await state.load(needs.flatMap((need) => (need.kind === 'record' ? [need.key] : [])));

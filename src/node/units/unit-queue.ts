@@ -1,10 +1,10 @@
 /**
- * Units at one home, in one term: those that want the same keys run together, one after the other on the same locks, and cost one commit.
+ * Queues the units of one home, in one term. Units that want the same keys run as a batch: in order, under the same locks, with one commit.
  *
- * A unit starts at once where it gets in nobody's way. What comes meanwhile and wants the keys of those that run waits for them, and
- * is the next run. So where many want the same keys, runs become larger instead of queues longer, as with a slot's entries.
+ * A unit without conflicts starts at once. Units that conflict with running ones wait, and form the next batch. So under contention batches grow
+ * instead of queues, as a slot's entries do.
  *
- * Left out: units that meet in another slot only, or by keys that they didn't declare. Those wait in the slots (slot/requests/lock-queue.ts).
+ * Left out: conflicts with units of other homes, and on undeclared keys. Those wait in the slots (slot/requests/lock-queue.ts).
  */
 import { type Lock, type LockMode, LockTable } from '../../slot/model/lock-table.js';
 import { joinedLocks, type LocksByGroup } from '../routing/unit.js';
@@ -12,11 +12,11 @@ import { joinedLocks, type LocksByGroup } from '../routing/unit.js';
 export interface QueuedUnit {
   /** The keys that it has declared. */
   readonly locks: LocksByGroup;
-  /** It leans on what it has seen, and fails by itself. */
+  /** The unit depends on watched keys and may fail because of them, so it is never batched. */
   readonly isAlone: boolean;
 }
 
-/** Units in one run; the others are the run behind it. */
+/** Units in one batch; the rest wait for a later one. */
 const TOGETHER_MAX = 64;
 
 export class UnitQueue<One extends QueuedUnit> {
@@ -39,7 +39,7 @@ export class UnitQueue<One extends QueuedUnit> {
     return one.isAlone || !isInTheWay(this.running, one);
   }
 
-  /** They have not begun, and won't. */
+  /** Removes and returns the matching units that have not started. */
   takeWaiting(which: (one: One) => boolean): readonly One[] {
     const taken = this.line.filter(which);
     this.line = this.line.filter((one) => !which(one));

@@ -2,7 +2,7 @@
  * One unit over several slots, driven by the leader of its home (docs/units.md): lock, run, commit.
  *
  * Until its commit is proposed nothing has happened, and whatever goes wrong is a refusal. The commit is one entry in the log of the
- * home: from then on only that log knows whether the unit was done. What the other slots get of it is the finisher's business.
+ * home: from then on only that log knows whether the unit was done. finisher.ts delivers the effects to the other slots.
  */
 import { invariant } from '../../assert.js';
 import { UNLOGGED_READS_LEVEL } from '../../cluster/features.js';
@@ -28,7 +28,7 @@ export interface UnitRunParts {
   readonly machine: StateMachine<Reply>;
   readonly id: string;
   readonly home: number;
-  /** As it was when the unit began. */
+  /** The topology at the start of the unit. */
   readonly topology: TopologyView;
   readonly unit: Unit;
   /** The keys that it has declared. */
@@ -37,28 +37,28 @@ export interface UnitRunParts {
   readonly deadlineMs: number;
   /** Slot time of the home. */
   nowMs(): number;
-  /** What the home remembers under a name. */
+  /** Reads an internal record of the home slot, such as a script. */
   internal(name: string): Buffer | undefined;
-  /** In the unit's own order, group by group; the home only in the term in which the unit began. */
+  /** Sends a request to a group; requests to one group keep their order. The home accepts them only in the term in which the unit began. */
   ask(kind: 'read' | 'write', groupId: number, group: Group): Promise<RouteOutcome>;
-  /** The same, at home, and waits until the outcome is known, however long that takes. */
+  /** Writes the commit to the home, and waits without a deadline for its outcome. */
   commit(step: CommitStep): Promise<Outcome<Reply>>;
-  /** Somebody wants to hear what is done to keys. */
+  /** Whether keyspace events must be recorded. */
   readonly isFollowed: boolean;
-  /** What the unit says to others, now that it is done; `groupId`: of the table that it speaks of. */
+  /** Publishes the unit's messages and keyspace events once it is done. `groupId`: any group of the table that they concern. */
   tell(notices: readonly Notice[], groupId: number): void;
-  /** It is done. */
+  /** Hands the committed unit's effects on other slots to the finisher. */
   finish(others: readonly SlotEffects[]): void;
 }
 
 /**
- * Keys that turn up while the unit runs are locked, and it runs again. Each run locks more, so that it comes to an end; one that has run so often
- * must do so before its time is over.
+ * A unit that finds it needs more keys locks them and runs again; each run locks more, so this ends. After this many runs the unit's deadline
+ * applies as well.
  */
 const UNTIMED_RUNS_MAX = 8;
-/** Where slots are looked at as a whole: one run finds the keys to be locked, and one is done with them. Then others' writes wait. */
+/** Runs of a unit that reads whole slots before it makes other writes wait: one to find the keys to lock, and one with those locks. */
 const UNHELD_RUNS_MAX = 2;
-/** Before it looks again at slots that have changed. */
+/** Pause before a run is repeated because slots have changed. */
 const AGAIN_MS = 5;
 const TOO_MANY_RUNS = error('TRYAGAIN the keys that the command needs keep changing');
 const TOO_MUCH = error('ERR keys of several slots hold more than one command may see');
@@ -66,14 +66,14 @@ const TOO_MUCH = error('ERR keys of several slots hold more than one command may
 export class UnitRun {
   private readonly locks: LockSet;
   private readonly tables: UnitTables;
-  /** What it needs, as far as it knows. The home is locked in any case: its lock is what a commit of the unit needs. */
+  /** The locks known to be needed so far. The home is always among them, even without keys: a commit requires the unit's lock there. */
   private wanted: LocksByGroup;
-  /** The newest run's. */
+  /** What the newest run has read of whole slots. */
   private whole: WholeSlots | undefined;
   private isHolding = false;
-  /** A slot that it looks at as a whole was split or merged: it must begin anew, by another topology. */
+  /** Set when a read was refused because its slot was split or merged: the unit must start over with a newer topology. */
   private moved: Failure | undefined;
-  /** The same in all runs on one set of locks: else each could want other keys. */
+  /** Time and seed stay the same for all runs under one set of locks; otherwise each run could need other keys. */
   private moment: { readonly nowMs: number; readonly seed: number } | undefined;
 
   constructor(private readonly parts: UnitRunParts) {
@@ -118,7 +118,7 @@ export class UnitRun {
     return this.locks.takeAll(this.wanted);
   }
 
-  /** Keys that the run has seen without a lock, or changed without a lock of its own: the run's result counts for nothing. */
+  /** Keys that the run read without a lock, or changed without an exclusive one. If there are any, its result is discarded. */
   private lackingAfter(ran: Ran | undefined): readonly KeyOfGroup[] {
     const changed = ran?.txns.changedKeys ?? [];
     return [...this.tables.takeUnlocked(), ...changed.filter((one) => !this.isOwned(one))];
@@ -128,7 +128,7 @@ export class UnitRun {
     return this.locks.modeOf(groupId, nameOf(key)) === 'exclusive';
   }
 
-  /** undefined: some keys that it has seen must be locked before it can go on. */
+  /** Runs the commands once. undefined: they must run again, because keys must be locked first or a slot has changed. */
   private async compute(): Promise<Ran | Outcome<Reply> | undefined> {
     const { parts, tables } = this;
     const { env, machine, home, isFollowed, internal, unit } = parts;
@@ -168,7 +168,7 @@ export class UnitRun {
       .map((groupId) => ({ groupId, effects: effectsOf(groupId) }));
     const outcome = await this.parts.commit({ kind: 'commit', unit: id, effects: effectsOf(home), others });
     if (outcome.kind === 'refused') return this.giveUp(outcome);
-    // Whoever leads the home next knows more.
+    // Keep the locks: the home's next leader finishes the unit or releases them.
     if (outcome.kind === 'unknown') return outcome;
     const [reply] = outcome.replies;
     if (reply?.kind === 'error') return this.giveUp(said(reply));
@@ -178,8 +178,8 @@ export class UnitRun {
   }
 
   /**
-   * Nothing is to be committed. What it saw was there at one moment only if nobody has let go of its locks: that is so while this
-   * node leads the home in the unit's term.
+   * Ends a unit that changed nothing. Its reads are consistent only if none of its locks was released as an orphan, which holds while this node
+   * still leads the home in the unit's term.
    */
   private async endUnchanged(done: Outcome<Reply>, txns: UnitTxns): Promise<Outcome<Reply>> {
     const { ask, home, id: unit } = this.parts;
@@ -191,7 +191,7 @@ export class UnitRun {
     return this.giveUp(done);
   }
 
-  /** Nothing was done, or nothing had to be. */
+  /** Releases the locks of a unit that commits nothing, and returns its outcome. */
   private giveUp(outcome: Outcome<Reply> | Failure): Outcome<Reply> {
     this.locks.letAllGo();
     if (outcome.kind !== 'refused') return outcome.kind === 'unknown' ? TIMED_OUT : outcome;
@@ -205,7 +205,7 @@ export class UnitRun {
   }
 }
 
-/** A lock of unknown outcome does no harm: the unit was not done. */
+/** Also stands for a lock or read of unknown outcome: without a commit the unit certainly had no effect. */
 const TIMED_OUT = { kind: 'refused', why: 'timeout' } as const;
 const NO_EFFECTS = Buffer.alloc(0);
 
@@ -218,17 +218,17 @@ export function wholeSlots(
   return topology.featureLevel < UNLOGGED_READS_LEVEL ? undefined : new WholeSlots(unit, read, isHolding);
 }
 
-/** A slot that the unit needs has refused it. */
+/** The unit's outcome when a slot that it needs has refused a request. */
 export function refusalOf(why: Extract<RouteOutcome, { kind: 'refused' }>['why']): Outcome<Reply> {
   return { kind: 'refused', why: why === 'noLeader' ? 'timeout' : why };
 }
 
-/** What the unit says to others, table by table. */
+/** Publishes the unit's messages and keyspace events, table by table. */
 export function tellAll({ notices }: UnitTxns, tell: UnitRunParts['tell']): void {
   for (const { table, notices: own } of notices) if (own.length > 0) tell(own, table.groups[0]!.groupId);
 }
 
-/** An answer in place of all replies. */
+/** An outcome with one reply in place of those of all commands. */
 function said(reply: Reply): Outcome<Reply> {
   return { kind: 'done', replies: [reply] };
 }

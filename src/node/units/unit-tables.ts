@@ -1,5 +1,5 @@
 /**
- * The tables that a unit names, databases to Redis, each with what the unit has seen there.
+ * The tables that a unit names, databases to Redis, each with the rows that the unit has read there.
  *
  * A key belongs to its table: the same name may be in several. A command runs on the transaction of its own table; what it does to another
  * one, as MOVE does, goes to that table's transaction. All of them are one run, and are committed together.
@@ -17,9 +17,9 @@ import type { TopologyView } from '../world/topology.js';
 import { RemoteRowsEngine, type RemoteRowsHost } from './remote-rows-engine.js';
 import { UnitTxn, type UnitTxnHost } from './unit-txn.js';
 
-/** Bounds all that a unit sees in several slots. */
+/** Limit on the bytes that one unit fetches from slots. */
 const SEEN_BYTES_MAX = 67_108_864;
-/** The run sees more than it may. */
+/** The unit has fetched more than SEEN_BYTES_MAX. */
 export class TooMuchSeen extends Error {}
 
 export class UnitTables {
@@ -45,18 +45,18 @@ export class UnitTables {
     return keys.map((key) => ({ groupId: groupOfKey(this.get(tableId), key), key }));
   }
 
-  /** What came with a lock. */
+  /** Caches a record that came with the reply to a lock. */
   offer(groupId: number, key: Buffer, row: Buffer | undefined): void {
     const table = this.ofGroup(groupId);
     if (table !== undefined) this.rowsOf(table.tableId).offer(rowName(key, isByRange(table)), row);
   }
 
-  /** Nothing is locked any more. */
+  /** Drops all cached rows, after the unit has released its locks. */
   forget(): void {
     for (const rows of this.rows.values()) rows.forget();
   }
 
-  /** Keys that runs have seen since they were last asked for, and that nobody has locked. */
+  /** The keys that were read without a lock since the last call. */
   takeUnlocked(): readonly KeyOfGroup[] {
     return [...this.rows].flatMap(([tableId, rows]) => this.keysIn(tableId, rows.takeUnlocked().map(keyOf)));
   }
@@ -92,7 +92,7 @@ export class UnitTxns {
     private readonly host: Pick<UnitTxnHost, 'nowMs' | 'isFollowed' | 'internal'> & {
       isCounted(tableId: number): boolean;
       stateOf(tableId: number): SlotState;
-      /** The home's, which alone has its memory of scripts and functions here. */
+      /** The home's table: the only one whose scripts and functions the unit can read. */
       readonly homeTableId: number | undefined;
     },
   ) {}
@@ -115,7 +115,7 @@ export class UnitTxns {
     return txn;
   }
 
-  /** Answers how to go back to here, in all tables: a command may change two. */
+  /** Returns a function that rolls all tables back to this point: one command may change two. */
   savepoint(): () => void {
     const ways = new Map([...this.txns.values()].map((txn) => [txn, txn.savepoint()]));
     return () => {
@@ -133,7 +133,7 @@ export class UnitTxns {
     );
   }
 
-  /** What was done to the keys of each group, as its slot takes it over. */
+  /** The encoded changes of each group, for its slot to apply. */
   effects(): ReadonlyMap<number, Buffer> {
     const effects = new Map<number, Buffer>();
     for (const [tableId, txn] of this.txns)
@@ -152,7 +152,7 @@ interface OpenChanges {
   readonly lives: GenerationChanges[];
 }
 
-/** A generation lies where its key does. */
+/** Splits changes by group. A generation's pages go to the group of their key. */
 function byGroup({ records, lives }: Changes, table: TableInfo): ReadonlyMap<number, Changes> {
   const groups = new Map<number, OpenChanges>();
   for (const [name, record] of records) {

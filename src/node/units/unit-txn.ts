@@ -1,7 +1,7 @@
 /**
- * The transaction that a unit runs on: keys of several slots as if they were one's.
+ * The transaction that a unit runs on: keys of several slots as if they were in one slot.
  *
- * It is never published; its changes go to the slots whose keys they are. So what a key holds must lie where the key does: a value
+ * It is never published; its changes go to the slots that own the keys. So what a key holds must lie where the key does: a value
  * that is moved to a key of another slot, or table, gets pages of its own there.
  */
 import { CommandError } from '../../commands/command.js';
@@ -36,19 +36,19 @@ export interface UnitTxnHost {
   readonly tableId: number;
   readonly state: SlotState;
   readonly nowMs: number;
-  /** The state knows how many keys the table has. */
+  /** Whether the table's number of keys has been loaded into the state. */
   isCounted(): boolean;
   groupOf(position: Position): number;
   groupOfKey(key: Buffer): number;
-  /** Somebody wants to hear what is done to keys. */
+  /** Whether keyspace events must be recorded. */
   readonly isFollowed: boolean;
-  /** What the unit's home remembers under a name. */
+  /** Reads an internal record of the home slot, such as a script. */
   internal(name: string): Buffer | undefined;
   /** The transaction of the same run in another table. */
   txnOf(tableId: number): UnitTxn;
 }
 
-/** Says in which table memory lacks something. */
+/** A page fault that names the table in which data is missing. */
 export class TableFault extends PageFault {
   constructor(
     readonly tableId: number,
@@ -110,7 +110,7 @@ export class UnitTxn extends WriteTxn {
     throw new CommandError(WHOLE_TABLE);
   }
 
-  /** The table's size, once its slots have answered theirs. */
+  /** The table's number of keys. Faults until the slots' counts are loaded. */
   override size(): number {
     if (!this.host.isCounted()) throw new PageFault([{ kind: 'range', walk: COUNT }]);
     return super.size();

@@ -1,8 +1,8 @@
 /**
- * Units over several slots on this node: those whose home it leads are driven here, and locks that nobody drives any more are undone.
+ * This node's part in units over several slots: it drives those whose home it leads, and releases orphaned locks.
  *
- * Stands before the node's replicas on the road of requests, and takes off it what no slot runs. What is needed for a unit's safety is
- * in the logs; this node's memory only says which units may still be committed in the term that it leads.
+ * Requests pass through here on their way to the replicas; units are taken out, since no slot runs them. All that a unit's safety needs is in the
+ * logs. This node's memory only says which units may still commit in the term that it leads.
  */
 
 import { SHARED_LOCKS_LEVEL, UNLOGGED_READS_LEVEL } from '../../cluster/features.js';
@@ -52,10 +52,10 @@ export interface UnitsHost {
   fatal(why: unknown): void;
 }
 
-/** As it came from a client's node. */
+/** A unit as it came from a client's node. */
 interface AskedUnit extends QueuedUnit {
   readonly unit: Unit;
-  /** `locks` names the groups of its keys as they are here. */
+  /** The topology by which `locks` assigns keys to groups. */
   readonly topology: TopologyView;
   readonly deadlineMs: number;
   answer(outcome: Outcome<Reply>): void;
@@ -68,20 +68,20 @@ interface Home {
   readonly queue: UnitQueue<AskedUnit>;
 }
 
-/** So often a unit that only reads is tried without locks. */
+/** Attempts at a read-only unit without locks. */
 const READS_MAX = 3;
-/** At this node at a time; more are refused. */
+/** Units that this node drives or queues at a time; more are refused. */
 const UNITS_MAX = 4096;
 const NOT_LEADER = { kind: 'refused', why: 'notLeader' } as const;
 const TIMED_OUT = { kind: 'refused', why: 'timeout' } as const;
 const MAY_YET_BE = integer(1);
 
 export class Units implements LocalSlots {
-  /** Those that may be committed in the term in which this node leads their home. */
+  /** Ids of the units that may still commit in the term in which this node leads their home. */
   private readonly underWay = new Set<string>();
   /** Key: the home's group. */
   private readonly homes = new Map<number, Home>();
-  /** Commands and scripts that may write, and whether they did. */
+  /** Remembers which commands and scripts that may write turned out to do so. */
   private readonly trials = new Trials();
   private readonly finisher: Finisher;
   private readonly orphans: OrphanLocks;
@@ -130,7 +130,7 @@ export class Units implements LocalSlots {
     if (kind === 'read' || group.kind !== 'step' || group.step.kind !== 'isOpen')
       return replicas.execute(groupId, request, expectedTerm);
     if (this.underWay.has(group.step.unit)) return request.done({ kind: 'done', replies: [MAY_YET_BE] });
-    // This node's memory was asked first: a unit that has ended since is in the log.
+    // Memory is checked before the log, so a unit that has committed in between is not missed.
     const done: typeof request.done = (outcome) => request.done(outcome);
     replicas.execute(groupId, { ...request, kind: 'read', done }, expectedTerm);
   }
@@ -187,7 +187,7 @@ export class Units implements LocalSlots {
     return trials.every((name) => this.trials.isDue(name)) ? trials : undefined;
   }
 
-  /** Without locks, and with them where others change too often what it reads. */
+  /** Tries the unit as a read without locks. Queues it for locks if it writes, or if its keys keep changing. */
   private async readFirst(home: Home, asked: AskedUnit, trials: readonly string[]): Promise<void> {
     for (let attempt = 0; attempt < READS_MAX; attempt++) {
       const parts = this.partsOf(home, [asked]);
@@ -199,7 +199,7 @@ export class Units implements LocalSlots {
         break;
       }
       if ('kind' in outcome) {
-        // Much to read is no matter for a unit with locks, which gets it in parts.
+        // A unit with locks may still succeed: it fetches rows in parts.
         if (outcome.why === 'replyTooLarge') break;
         return asked.answer(refusalOf(outcome.why));
       }
@@ -228,7 +228,7 @@ export class Units implements LocalSlots {
     return home;
   }
 
-  /** Refuses units that wait for others at a home that is led elsewhere now, or whose time is over. */
+  /** Refuses the queued units whose deadline has passed, or all of them if this node no longer leads the home in that term. */
   private refuseInVain(home: Home): void {
     const nowMs = this.host.env.monotonicMs();
     const isLed = leads(home);
@@ -236,7 +236,7 @@ export class Units implements LocalSlots {
     for (const { answer } of home.queue.takeWaiting(isInVain)) answer(isLed ? TIMED_OUT : NOT_LEADER);
   }
 
-  /** As one unit, whose commands are those of all. Where that is too much, or a slot that one of them needs has no leader, each by itself. */
+  /** Runs a batch as one unit and splits the replies. If the batch fails as a whole, for example by its size, each unit runs alone. */
   private async drive(home: Home, units: readonly AskedUnit[]): Promise<void> {
     const outcome = await this.runOne(home, units);
     if (units.length > 1 && isOfTheWhole(outcome, units)) {
@@ -255,7 +255,7 @@ export class Units implements LocalSlots {
   /**
    * Resolves when it is known whether the unit was done, or when its client has waited long enough for that.
    *
-   * All of it goes by one topology, the locks too: a key that is locked in one slot and changed in another would stay as it was.
+   * Locks and effects use one topology: a change to a key that was locked in one slot and assigned to another would be lost.
    */
   private runOne(home: Home, units: readonly AskedUnit[]): Promise<Outcome<Reply>> {
     const { env, node, fatal } = this.host;
@@ -268,7 +268,7 @@ export class Units implements LocalSlots {
       const run = new UnitRun({
         ...parts,
         commit: (step) => {
-          // A deposed leader may learn much later what became of it. Until then the unit is under way, and its client knows that nobody knows.
+          // A deposed leader may learn the outcome much later. The unit stays under way until then, but its client gets `unknown` on time.
           late = env.after(node.router.settings.requestTimeoutMs, () => answer({ kind: 'unknown' }));
           return asker.atHome('write', stepGroup(step), Number.POSITIVE_INFINITY);
         },
@@ -283,7 +283,7 @@ export class Units implements LocalSlots {
     });
   }
 
-  /** What a run of these units needs, as one; undefined: this node doesn't know their tables. */
+  /** The parts for running these units as one; undefined if this node doesn't know all their tables. */
   private partsOf(
     { slot, term }: Home,
     units: readonly AskedUnit[],
@@ -312,7 +312,7 @@ export class Units implements LocalSlots {
       internal: (name) => slot.state.internal.get(name),
       ask: async (kind, groupId, group) => {
         const table = topology.place(groupId)?.table;
-        // What names no key must find all keys that the table has there.
+        // A step on a whole slot names no key, so it carries the slot's interval: the slot refuses it after a split or merge.
         const isOfAll = table?.starts !== undefined && group.kind === 'step' && isOfWholeSlot(group.step);
         const outcome = await asker.ask(
           kind,
@@ -329,7 +329,7 @@ export class Units implements LocalSlots {
   }
 }
 
-/** Nearly all are. */
+/** True for all requests but units. */
 function isForSlot(request: SlotRequest<Reply, Asked>): request is SlotRequest<Reply> {
   return request.group.kind !== 'unit';
 }
@@ -343,14 +343,14 @@ function leads({ slot, term }: Home): boolean {
   return slot.isLeader && slot.raft.term === term;
 }
 
-/** Not what each of the units has come to: one answer for all, or something was in the way of one. */
+/** Whether the batch failed as a whole, with a refusal or one error for all commands, which may be due to only one of its units. */
 function isOfTheWhole(outcome: Outcome<Reply>, units: readonly AskedUnit[]): boolean {
   if (outcome.kind === 'refused') return outcome.why !== 'notLeader';
   const commands = units.reduce((sum, { unit }) => sum + unit.commands.length, 0);
   return outcome.kind === 'done' && outcome.replies.length !== commands;
 }
 
-/** How one unit speaks with the slots. */
+/** Sends one unit's requests to the slots. */
 class UnitAsker {
   constructor(
     private readonly routed: RouterSession,
@@ -367,13 +367,13 @@ class UnitAsker {
     group: Group,
     meant: Interval | undefined,
   ): Promise<RouteOutcome> {
-    // A large unit may have come far by then: what is left of it gets the time of a request, as at any other slot.
+    // A large unit may be past its deadline by now. Each request still gets the usual timeout, as it would at any other slot.
     if (groupId === this.home.descriptor.groupId)
       return this.atHome(kind, group, Math.max(this.deadlineMs, this.nextDeadlineMs()), meant);
     return askSlot(this.routed, groupId, kind, group, meant);
   }
 
-  /** In the term in which the unit began, or not at all. */
+  /** Sends a request to the local home replica, which refuses it outside the term in which the unit began. */
   atHome(
     kind: 'read' | 'write',
     group: Group,

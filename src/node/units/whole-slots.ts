@@ -1,8 +1,8 @@
 /**
- * What a unit sees of whole slots: how many keys there are, and their names. For KEYS, SCAN, DBSIZE, RANDOMKEY and FLUSHDB over several slots.
+ * Reads key counts and key names of whole slots for a unit. For KEYS, SCAN, DBSIZE, RANDOMKEY and FLUSHDB over several slots.
  *
- * No slot is locked for it. Each answers with a mark of the moment, and is asked in the end, when the unit has all its locks, whether it has
- * changed since. A slot that others write to all the time is asked to let them wait for a moment.
+ * No slot is locked for it. Each reply carries a version mark, and once the unit has all its locks each slot is asked whether it has changed
+ * since. If slots keep changing, they are asked to hold other writes for a moment.
  */
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Reply } from '../../resp/reply.js';
@@ -17,22 +17,22 @@ import type { SlotState } from '../../slot/state/state.js';
 /** A slot has changed, or another unit is about to change it. */
 export class SlotsChanged extends Error {}
 
-/** In one request. */
+/** Key names asked for in one request, unless the walk wants more. */
 const NAMES_AT_ONCE = 10_000;
-/** How long others' writes wait at most. */
+/** The longest that a slot holds other writes. */
 const HOLD_MS = 100;
 const POSITIONS_PER_HASH = 4294967296;
 
 export class WholeSlots {
-  /** Key: the group. The mark of the first look at it. */
+  /** The version mark from the first read of each group. */
   private readonly marks = new Map<number, string>();
   private readonly counted = new Set<number>();
 
   constructor(
     private readonly unit: string | undefined,
-    /** The reply of the group's leader. */
+    /** Sends a step to the group's leader, and resolves to its reply. */
     private readonly read: (groupId: number, step: Step) => Promise<Reply>,
-    /** Others' writes are to wait: without that the slots have changed before. */
+    /** Whether slots are asked to hold other writes, because earlier runs did not succeed without that. */
     private readonly isHolding: boolean,
   ) {}
 
@@ -40,7 +40,7 @@ export class WholeSlots {
     return this.counted.has(tableId);
   }
 
-  /** False where a walk goes another way than forward. */
+  /** Loads the count or the names that a walk needs. False for a backward walk, which is not supported. */
   async load(state: SlotState, table: TableInfo, walk: Walk): Promise<boolean> {
     if (walk.isBackwards) return false;
     if (walk.count === 0) await this.count(state, table);
@@ -48,7 +48,7 @@ export class WholeSlots {
     return true;
   }
 
-  /** To be asked when all else that the unit needs is locked or seen. */
+  /** Whether all slots read so far are unchanged. Call it only after the unit has locked or read everything else. */
   async areQuiet(): Promise<boolean> {
     const { unit } = this;
     const asked = [...this.marks].map(([groupId, mark]) =>
@@ -111,7 +111,7 @@ function foundOf(key: Reply, kind: Reply, byName: boolean): Found {
     position: byName ? nameOf(key.bytes) : positionOf(placeOf(key.bytes)),
     key: key.bytes,
     kind: kind.bytes.toString() as Found['kind'],
-    // The dead were left out, and to a unit nothing dies while it runs.
+    // Expired keys were left out, and time stands still while a unit runs.
     expireAtMs: undefined,
   };
 }

@@ -1,16 +1,16 @@
 /**
- * One client's call that waits until there is something for it: BLPOP and its kin.
+ * One client's blocking call: BLPOP and similar commands.
  *
- * The command is sent to the leader of its keys like any other. If there is nothing for it, the leader answers "nothing" and remembers the
- * client (slot/blocked/clients.ts); when something has come it says so, and the command is sent again. Keys in several slots are asked in
- * the order of the arguments, one after the other, so that no two elements are taken.
+ * The command goes to the leader of its keys like any other. If it finds nothing, the leader answers null and puts the client into a wait queue
+ * (slot/blocked/clients.ts); when data arrives the leader wakes the call, which sends the command again. Keys in several slots are tried one slot
+ * at a time, in argument order, so that only one element is taken.
  *
  * Invariants:
- * - One request is under way at a time. What a write did is not known if its leader is lost meanwhile: then the connection is closed, as by a
- *   Redis that dies. Workers connect again and wait on; an error reply to a pop ends many of them.
- * - A client that only waits loses nothing with a leader, so it goes on at the next one, where it first only looks.
- * - Time that runs out is told at once, but not before each key was looked at once, nor while an element may be on its way.
- * - Nothing is sent for a client that is gone; where it stands in line it is taken out.
+ * - One request is under way at a time. If a write's outcome is unknown, the connection is closed, as if Redis had died: workers reconnect and
+ *   wait again, whereas an error reply to a pop makes many of them exit.
+ * - A client that is only waiting survives a leader change: it registers at the new leader with a read.
+ * - A timeout is answered at once, but not before each key was tried once, nor while a request that may take an element is under way.
+ * - No command is sent for a client that has disconnected, and it is removed from all wait queues.
  */
 import type { Env, Timer } from '../../../env.js';
 import { type Answer, CLOSE, type Ending } from '../../../resp/handler.js';
@@ -22,11 +22,11 @@ import type { Leadership } from '../../routing/forwarder.js';
 import type { RouteOutcome, RouterSession } from '../../routing/router.js';
 
 const UNBLOCKED = error('UNBLOCKED client unblocked via CLIENT UNBLOCK');
-/** What timers take at most. */
+/** The longest delay that a timer accepts. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
-/** After a refusal; a missing leader has been waited for by then. */
+/** Pause before a retry. It is short, since the lane has already waited for a missing leader. */
 const RETRY_MS = 50;
-/** Definitely not done, and it may be otherwise in a moment. */
+/** Transient refusals: the command had no effect, and is retried. */
 const PASSING: ReadonlySet<string> = new Set(['noLeader', 'notLeader', 'timeout']);
 
 export interface CallPart {
@@ -38,11 +38,11 @@ export interface CallHost {
   readonly env: Pick<Env, 'after' | 'monotonicMs'>;
   readonly calls: BlockedCalls;
   readonly routed: Pick<RouterSession, 'execute' | 'name'>;
-  /** Takes the client out of a line. */
+  /** Removes the client from a leader's wait queue. */
   leave(leaderNodeId: NodeId, groupId: number, session: string, part: number): void;
-  /** Where its keys are now: this slot, at which it waited, was split. */
+  /** Cuts the call into parts again, after this group has refused it because its keys moved. */
   partsNow(splitGroupId: number): readonly CallPart[];
-  /** Why it may not wait here any more: its table was dropped, or the client has to go elsewhere. */
+  /** The error that ends the wait, if any: the table was dropped, the user lost a right, or the client is redirected. */
   refusal(): Reply | undefined;
 }
 
@@ -50,15 +50,15 @@ export interface CallOptions {
   readonly tableId: number;
   readonly kind: 'read' | 'write';
   readonly timeoutMs: number;
-  /** Runs the command where it needs other slots than the one that its client waits at. */
+  /** Runs the command as a unit. Set if it needs keys of several slots at once. */
   readonly runOverSlots?: (() => Promise<RouteOutcome>) | undefined;
 }
 
 interface Part extends CallPart {
   readonly number: number;
-  /** The leader that has it in line. */
+  /** The leader in whose wait queue this part stands. */
   leaderNodeId: NodeId | undefined;
-  /** What is to be sent: the command, or the question whether there is something for it, whose answer is never "unknown". */
+  /** What to send next: the command, or `look`, a read that asks whether it would succeed and so never has an unknown outcome. */
   next: 'command' | 'look' | undefined;
   isKnown: boolean;
 }
@@ -81,7 +81,7 @@ export class BlockedCall implements Blocked {
     this.parts = parts.map(unasked);
   }
 
-  /** There was nothing for it. So it is until it has its answer, as in Redis: also while it asks again because something has come. */
+  /** Whether the client counts as blocked: from when all parts have found nothing until it is answered, retries included, as in Redis. */
   get isWaiting(): boolean {
     return !this.isOver && this.parts.every(({ isKnown }) => isKnown);
   }
@@ -126,12 +126,12 @@ export class BlockedCall implements Blocked {
     this.giveUp(CLOSE);
   }
 
-  /** Its client sends no more: it is told that its time is over, for it may still read. */
+  /** Ends the call with the timeout reply. For a client that has closed its sending side, but may still read. */
   timeOut(): void {
     this.giveUp(NULL_ARRAY);
   }
 
-  /** The client is gone: whatever is under way ends by itself. */
+  /** Ends the call of a client that has disconnected. A request under way is left to finish. */
   gone(): void {
     this.end(CLOSE);
   }
@@ -180,7 +180,7 @@ export class BlockedCall implements Blocked {
     });
   }
 
-  /** `leader`: who has the client in line now, if there was nothing. */
+  /** `leader`: the leader that has queued the client, if the command found nothing. */
   private answered(part: Part, asked: 'command' | 'look', outcome: RouteOutcome, leader?: Leadership): void {
     this.asked = undefined;
     if (outcome.kind === 'refused' && outcome.why === 'moved') return this.moved(part.groupId);

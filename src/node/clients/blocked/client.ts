@@ -1,4 +1,4 @@
-/** What a connection has to do with calls that wait: it begins its own, and may unblock another client's. */
+/** A connection's side of blocking commands: starts its own calls, and unblocks other clients (CLIENT UNBLOCK). */
 import type { TableInfo } from '../../../cluster/topology.js';
 import type { Args } from '../../../commands/command.js';
 import { gate, isWrite, type Request } from '../../../commands/table.js';
@@ -34,7 +34,7 @@ export class BlockedClient {
 
   constructor(private readonly place: ClientPlace) {}
 
-  /** False: this call doesn't wait. */
+  /** Starts a blocking call. False: with these arguments the command doesn't block, and the caller must run it. */
   begin(request: Request, answer: Answer): boolean {
     const { timeoutMs, now } = request.row.waits!;
     const ms = timeoutMs(request.argv);
@@ -92,7 +92,7 @@ export class BlockedClient {
       answer,
     );
     this.call.begin();
-    // What it has sent before its end is done all the same.
+    // The client has closed its sending side: try the command once, but don't block.
     if (this.sendsNoMore) this.call.timeOut();
   }
 
@@ -100,7 +100,7 @@ export class BlockedClient {
     return this.call?.isWaiting === true;
   }
 
-  /** The keys for which it stands still; `orGone`: it is also told when they are removed, which is an error. */
+  /** The keys on which the client is blocked. `orGone`: deleting one also ends the call, with an error. */
   get keys(): { readonly names: readonly string[]; readonly orGone: boolean } {
     const { request, isWaiting } = this;
     if (request === undefined || !isWaiting) return NO_KEYS;
@@ -114,13 +114,13 @@ export class BlockedClient {
     this.call?.gone();
   }
 
-  /** A client that sends no more waits for nothing either; what it has sent before is done and answered. */
+  /** The client has closed its sending side. Commands that it sent before still run and are answered, but no longer block. */
   inputEnded(): void {
     this.sendsNoMore = true;
     this.call?.timeOut();
   }
 
-  /** Whether that client of this node was waiting, in a table that this one may use. */
+  /** Unblocks a client of this node. Resolves to whether it was blocked, in a table that this connection may use. */
   unblock(clientId: number, by: UnblockedBy): Promise<boolean> {
     const { host, current } = this.place;
     const mine = new Set(current.neighbours.map(({ tableId }) => tableId));
@@ -136,7 +136,7 @@ export class BlockedClient {
     const { current, host, port } = this.place;
     const table = current.info;
     if (table === undefined) return current.absence;
-    // Rights may be taken from who waits.
+    // A user's rights may be revoked while the client is blocked.
     const denied = host.topology().users && denialOf(host, this.place, request);
     if (denied !== undefined) return denied;
     if (port === 'plain') return undefined;

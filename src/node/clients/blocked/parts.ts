@@ -1,13 +1,10 @@
-/**
- * A command that waits, cut into the parts that its keys' slots can serve: neighbours among the arguments stay together, so that the parts
- * in their order are the keys in theirs.
- */
+/** Cuts a blocking command into parts that each need one slot. Only adjacent keys share a part, so the parts keep the order of the keys. */
 import type { TableInfo } from '../../../cluster/topology.js';
 import type { Request } from '../../../commands/table.js';
 import { groupOfKey } from '../../../slot/model/layout.js';
 import type { CallPart } from './call.js';
 
-/** undefined: it needs keys of several slots at once. */
+/** undefined: the command needs keys of several slots at once. */
 export function partsOf({ row, argv, keys }: Request, table: TableInfo): readonly CallPart[] | undefined {
   const groupIds = keys.map((key) => groupOfKey(table, key));
   if (groupIds.every((groupId) => groupId === groupIds[0])) return [{ groupId: groupIds[0]!, argv }];
