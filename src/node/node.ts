@@ -56,7 +56,7 @@ import type { NodeObserver, NodeWorld } from './world/world.js';
 
 export type { Identity };
 
-/** The observer, extended by the manager's slot. */
+/** Wraps the observer, so that the manager's replica also learns of applied entries and installed snapshots. */
 function withManager(observer: NodeObserver, manager: () => ManagerReplica): NodeObserver {
   return {
     ...observer,
@@ -85,7 +85,7 @@ export class Node implements SessionHost {
   private identity: Identity | undefined;
   private topologyView = TopologyView.empty;
   private adopting: Promise<void> = Promise.resolve();
-  /** That was told; it is adopted once the one before it is on the disk. */
+  /** The newest topology received. It is adopted once the previous one is on disk. */
   private newestTopology = TopologyView.empty.topology;
   private transport: PeerTransport | undefined;
   private outbox: Outbox | undefined;
@@ -292,7 +292,7 @@ export class Node implements SessionHost {
     this.pump.close();
     this.replicas.reshapes.close();
     await this.snapshots.close();
-    // So the next start need not replay the log. A closed slot can't be frozen any more.
+    // A last checkpoint spares the next start a replay. It must come before the slots close, which can't be checkpointed afterwards.
     await this.checkpointer.round();
     await this.checkpointer.close();
     for (const slot of this.replicas.all) slot.close();
@@ -360,7 +360,7 @@ export class Node implements SessionHost {
     this.outbox = new Outbox(transport, this.receivers.codec);
   }
 
-  /** Starts a new manager here, as this topology says, after the one that ran on the nodes was lost. Rejects if the node knows of a newer state. */
+  /** Starts a new placement manager here from the given topology, after the former one was lost. Rejects unless its epoch is the newest. */
   async beginManager(topology: Topology): Promise<void> {
     const { clusterId, epoch } = topology;
     if (clusterId !== this.clusterId) throw new Error(`the node belongs to cluster ${this.clusterId}`);

@@ -67,7 +67,7 @@ export interface ManagerCarrier {
 /** Starts the manager; resolves when its ports are open. */
 export type StartManager = (node: ManagerCarrier) => Promise<{ close(): Promise<void> }>;
 
-/** Runs until SIGTERM or SIGINT. Rejects with one line when it cannot start. `notes`: of how it was configured, for the log. */
+/** Runs until SIGTERM or SIGINT. Rejects with one line when it cannot start. `notes`: warnings about the configuration, for the log. */
 export async function runNode(
   config: NodeConfig,
   notes: readonly string[] = [],
@@ -200,7 +200,7 @@ class NodeProcess {
 
   /** Stops the node: it reports that it is not ready, hands leaderships over, gives clients time to leave, and closes everything. */
   async stop(): Promise<void> {
-    // A load balancer that has not called /readyz since then still sends clients, also to a node without connections.
+    // Stay open this long even without connections: a load balancer sends new clients until it next calls /readyz.
     const noticedAtMs = this.env.monotonicMs() + this.config.drainNoticeMs;
     await this.node.resign(RESIGN_MS);
     const deadlineMs = this.env.monotonicMs() + this.config.drainTimeoutMs;
@@ -269,7 +269,7 @@ class NodeProcess {
     return new SpanSender(this.env, { endpoint, perThousand, nodeName: name });
   }
 
-  /** A full disk is waited for; what is opened again after it is what was opened first. */
+  /** Wraps the engine, so that it waits for room on a full disk and is then reopened. A renewed engine is reopened, not renewed again. */
   private steadyEngine(): EngineFolder {
     const { config, disk, env } = this;
     const folder = disk.engine(env, this.fatal);
@@ -303,7 +303,7 @@ class NodeProcess {
       outdated,
     });
     this.transport = transport;
-    // Peers are met while the node is being opened.
+    // Peers connect while the node is still being opened, so `this.node` may be unset.
     const topology = (): Topology | undefined => (this.node as Node | undefined)?.topology().known;
     const slots = ledSlotsOf(() => this.node as Node | undefined);
     const followPm = (address: string): void => this.placement?.follow(address);
@@ -341,7 +341,7 @@ class NodeProcess {
   }
 
   private open(connection: Connection, kind: Port): RequestHandler {
-    // What stands for the node while it opens its data isn't asked once there is one.
+    // EarlyHost stands in only until the node is open: later sessions use the node directly.
     const own = new ClientSession(this.host.node ?? this.host, connection, kind);
     const session = this.node?.router.tracer?.around(own) ?? own;
     const isStranger = !isLoopback(connection.remoteAddress.replace(/:\d+$/, ''));

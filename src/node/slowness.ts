@@ -1,18 +1,18 @@
 /**
- * How many times longer the event loop's work takes than the processor needs for it, because others have the processor: more nodes than
- * cores, a container's quota, neighbours of a virtual machine.
+ * The factor by which the event loop's work takes longer than its processor time, because the processor is shared: more nodes than cores, a
+ * container's quota, neighbours of a virtual machine.
  *
- * A node that says how long a command will keep it silent reckons with it: else it is taken for gone when it is merely starved.
+ * A node multiplies the silence that it announces for a long command by this factor. Otherwise peers would take a starved node for dead.
  */
 import type { ProcessFigures } from './measures/process-figures.js';
 
 type Figures = Pick<ProcessFigures, 'loop' | 'cpu'>;
 
-/** Least work for a judgement: less says little. */
+/** Least busy time from which a new factor is computed. */
 const WORK_MS_MIN = 100;
 const SLOWNESS_MAX = 20;
 
-/** To be asked now and then: it tells of the time since the last question, or of what was asked before where there was hardly any work. */
+/** Returns a function that gives the factor since its last measurement, or the previous factor if there was too little work since. */
 export function slownessBy(figures: Figures): () => number {
   let slowness = 1;
   let before = timesOf(figures);
@@ -20,7 +20,7 @@ export function slownessBy(figures: Figures): () => number {
     const now = timesOf(figures);
     const busyMs = now.busyMs - before.busyMs;
     if (busyMs < WORK_MS_MIN) return slowness;
-    // Other threads' time is in it, too: it may be more than the loop's.
+    // Processor time includes other threads and may exceed the loop's busy time, hence the floor of 1.
     slowness = Math.min(SLOWNESS_MAX, Math.max(1, busyMs / Math.max(1, now.cpuMs - before.cpuMs)));
     before = now;
     return slowness;

@@ -26,7 +26,7 @@ interface Peer {
   sent: number;
   /** Sequence number up to which the peer has acknowledged all frames. */
   heard: number;
-  /** Sequence number of the frame that ends the whole list: before it is acknowledged the peer knows only a part. */
+  /** Sequence number of the frame that ends the whole list. Until it is acknowledged, the peer may know only a part. */
   completeAt: number;
   /** The part of the list that is not sent yet. */
   rest: Iterator<Topic> | undefined;

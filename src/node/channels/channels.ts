@@ -85,7 +85,7 @@ export class Channels {
 
   // --- for clients -----------------------------------------------------------------------------------------
 
-  /** `heard` is called when the subscriber will miss no message to these topics any more; at once if that is so already. */
+  /** Subscribes to topics. `heard` is called once the subscriber can no longer miss a message, possibly synchronously. */
   subscribe(topics: readonly Topic[], subscriber: Subscriber, heard: () => void): void {
     this.announcements.changed(this.changes(topics, true, (topic) => this.here.add(topic, subscriber)));
     this.announcements.whenHeard(heard);
@@ -149,7 +149,7 @@ export class Channels {
     }
   }
 
-  /** Publishes messages that an entry of this group's log has caused: nobody waits for their counts. */
+  /** Publishes the messages and keyspace events that an entry of this group has caused. Their receivers are not counted. */
   tellAll(notices: readonly Notice[], groupId: number): void {
     this.tellFollowers(notices);
     const table = this.node.topology().place(groupId)?.table;
@@ -278,7 +278,7 @@ export class Channels {
     return topics.filter(isChange).map((topic) => ({ topic, isAdded }));
   }
 
-  /** Sends the same bytes to each listening node. */
+  /** Encodes a frame once, and returns a function that sends it to a node. */
   private sender(frame: ChannelFrame): (to: NodeId) => boolean {
     const bytes = encodeChannelFrame(frame);
     return (to) => this.transport.send(to, 'reply', bytes);

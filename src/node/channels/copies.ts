@@ -4,7 +4,7 @@
  * The replica that serves a read remembers this node (slot/state/readers.ts), and this node remembers the connection. It does so before the read is
  * sent, so that no later change is missed. A change is reported once; a connection that reads the key again is remembered again.
  *
- * With BCAST no reads are remembered: the connection listens to a topic, all changes of keys with a prefix.
+ * With BCAST no reads are remembered: the connection subscribes to a topic for all changes of keys with a prefix.
  */
 import { nameOf } from '../../slot/model/keys.js';
 import { ANY_KEY, type Notice } from '../../slot/model/txn.js';
@@ -25,7 +25,7 @@ export class Copies {
   /** Pairs of a connection and a key that it has read. */
   itemCount = 0;
   private readonly holders = new Map<string, Set<CopyHolder>>();
-  /** All connections that keep copies; true: only copies of keys that they have read. */
+  /** All tracking connections. The value is true if a connection tracks the keys that it reads, false for BCAST. */
   private readonly all = new Map<CopyHolder, boolean>();
 
   constructor(private readonly settings: CopiesSettings) {}

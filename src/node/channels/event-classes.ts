@@ -14,7 +14,7 @@ const ALL = 'g$lshzxetd';
 const OTHERS = 'nKEm';
 
 export class EventClasses {
-  /** Set by the code that informs the other nodes. */
+  /** Called after `choose`; Channels sets it to inform the other nodes. */
   onChosen: () => void = () => {};
   private letters: string;
 
@@ -64,7 +64,7 @@ function aboutEvent({ key, event }: KeyEvent, database: number): ChannelMessage 
   return { channel: Buffer.from(`__keyevent@${database}__:${event}`), payload: key, isSharded: false };
 }
 
-/** The letters of a setting in Redis' order; undefined: one of them is unknown. */
+/** The letters of a setting, with `A` expanded; undefined if one of them is unknown. */
 export function lettersOf(text: string): string | undefined {
   const letters = text.replaceAll('A', ALL);
   return [...letters].every((letter) => (ALL + OTHERS).includes(letter)) ? letters : undefined;

@@ -65,7 +65,7 @@ export class Subscriptions {
   }
 
   private tell(topic: Topic, sender: Subscriber | undefined, ...words: readonly (string | Buffer)[]): number {
-    // All of them share one reply: while it waits for slow readers it takes memory once.
+    // All subscribers share one reply, so it takes memory only once while it waits for slow readers.
     const message: Reply = { kind: 'push', items: words.map((word) => bulk(word)) };
     let count = 0;
     for (const subscriber of this.subscribers.get(topic) ?? [])

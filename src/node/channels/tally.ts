@@ -27,8 +27,8 @@ export class Tally {
   ) {}
 
   /**
-   * `own`: what is counted here already. `sender` makes what sends the question of this id to a peer; false: it can't be reached. Answers at
-   * once where nobody else is asked.
+   * Adds the peers' counts to `own`, this node's. `sender(id)` returns a function that sends the question to a peer, and returns false if it
+   * can't. The result is synchronous if no peer is asked.
    */
   count(
     own: readonly number[],

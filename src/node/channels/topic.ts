@@ -28,7 +28,7 @@ export function isOfKind(topic: Topic, kind: ChannelKind): boolean {
   return topic.startsWith(LETTERS[kind]);
 }
 
-/** The topic's kind; undefined: a later version's. */
+/** The topic's kind; undefined if only a later version knows it. */
 export function kindOf(topic: Topic): ChannelKind | undefined {
   return KINDS.get(topic[0] ?? '');
 }

@@ -3,16 +3,16 @@
  * the same connection, the messages for them.
  *
  *   u8 80 | u8 kind | ...
- *     topics    varint number | u8 1: forget what you know of mine | until the end: u8 1 added, 0 removed | bytes topic
- *     heard     varint number: all up to that one is known here
- *     message   varint id, 0: nobody wants to know who got it | bytes topic | bytes payload
+ *     topics    varint number | u8 1: the whole list begins anew | until the end: u8 1 added, 0 removed | bytes topic
+ *     heard     varint number: acknowledges all frames up to that one
+ *     message   varint id, 0: no count is wanted | bytes topic | bytes payload
  *     question  varint id | until the end: bytes topic: how many listen to each?
- *     counts    varint id | until the end: varint count, of those who got the message, or listen to each topic
- *     classes   varint atMs, when they were chosen | text letters: which events of keys are told (request lane)
+ *     counts    varint id | until the end: varint count, of clients that got the message, or listen to each topic
+ *     classes   varint atMs, when they were chosen | text letters: which key events are published (request lane)
  *     stale     varint what: 0 keys that were read, 1 keys of followed prefixes, 2 and 3 the same and all of them | text session that changed
  *               them | until the end: bytes key (reply lane)
  *
- * The first byte tells these from forwarded requests (clients/wire.ts). Peers of feature level 1 don't know them, and are told nothing.
+ * The first byte distinguishes these from forwarded requests (routing/wire.ts). Peers of feature level 1 don't know them, and are sent none.
  */
 import { ByteReader, ByteWriter, FormatError } from '../../bytes.js';
 import type { Topic } from './topic.js';

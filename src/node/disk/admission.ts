@@ -1,8 +1,8 @@
 /**
  * Checks before a node process changes its data folder: does the folder belong to this node, and does PM know the node by that identity?
  *
- * Every refusal comes before a byte is written: no log, no pid file, and the end of a torn binlog stays as it is. Without PM the folder's
- * content must do; peers and PM get the number of this start, and object later.
+ * Every refusal comes before a byte is written: no log, no pid file, and the end of a torn binlog stays as it is. If PM can't be reached, only
+ * the folder is checked; peers and PM get this start's number, and can refuse the node later.
  */
 import { FEATURE_LEVEL } from '../../cluster/features.js';
 import { silentLog } from '../../env.js';

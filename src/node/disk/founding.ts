@@ -1,6 +1,6 @@
 /**
  * A new cluster begins as the data folder of its first node: the identity of node 1, and a topology in which it holds the manager's slot, alone.
- * From there on all goes as after a restart: the node makes the replica that the topology says, leads it, and carries the manager, which finds no
+ * The rest is like a restart: the node creates the replica that the topology names, leads it, and runs the manager, which finds no
  * metadata yet and begins with this topology (pm/founding.ts).
  *
  * This is a command and not a setting: with a setting, a second cluster would be founded on the day on which the disk is lost.

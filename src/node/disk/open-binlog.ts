@@ -1,4 +1,4 @@
-/** Opens a node's binlog, logs damage, and checks segments that were opened by their catalogues while the node runs. */
+/** Opens a node's binlog and logs any damage. Segments of which only the catalogue was read are checked in the background. */
 import { nextTurn, pause } from '../../env.js';
 import type { BinlogOptions } from '../../storage/binlog/binlog.js';
 import { type OpenedBinlog, openBinlog, type ReplicaIdentity } from '../../storage/binlog/recovery.js';

@@ -34,7 +34,7 @@ export interface DiskWatchParts {
 
 /** Interval of checkpoints while the disk is low; each round also removes garbage. */
 const CHECKPOINT_EVERY_MS = 1000;
-/** Time between two attempts for a slot: it takes no proposals during one, so a failing one must not be repeated all the time. */
+/** Time between two handover attempts of a slot. It takes no proposals during one, so a failing handover must not repeat constantly. */
 const HAND_OVER_EVERY_MS = 5000;
 
 const WORDS: readonly string[] = [
@@ -44,7 +44,9 @@ const WORDS: readonly string[] = [
   'the disk is full: the log waits for room',
 ];
 
-/** Samples the disk of a node that starts while it is full, before the watch below runs: writes to its log wait for space meanwhile. */
+/**
+ * Samples the disk's space during startup, before DiskWatch runs, so that log writes waiting for room can go on. Returns a function that stops it.
+ */
 export function lookForRoom({ env, binlog }: Pick<DiskWatchParts, 'env' | 'binlog'>): () => void {
   let timer: Timer;
   const look = (): void => {
@@ -73,7 +75,7 @@ export class DiskWatch {
     this.timer?.cancel();
   }
 
-  /** Carries out PM's orders, except for nodes with little space: the leadership would move back. */
+  /** Carries out PM's orders to transfer leaderships, except to nodes with little space: the leadership would move back. */
   transfer(orders: readonly TransferOrder[]): void {
     const { node, replicas } = this.parts;
     for (const { groupId, toNodeId } of orders) {

@@ -16,7 +16,7 @@ interface Entry extends DeniedAccess {
   client: string;
 }
 
-/** A repetition within this time is counted in the first entry, if that is among the newest few. */
+/** A repetition within this time is counted in the existing entry, if that is among the newest LOOKED_AT. */
 const SAME_WITHIN_MS = 60_000;
 const LOOKED_AT = 10;
 const OBJECT_LENGTH_MAX = 1024;

@@ -5,7 +5,7 @@ import type { Args } from '../../commands/command.js';
 import type { ChannelKind, TrackingView } from '../../commands/server/session.js';
 import type { Connection } from '../../resp/connection.js';
 
-/** Subscriptions of a connection. */
+/** One subscription of a connection. */
 export interface Heard {
   readonly name: Buffer;
   readonly isPattern: boolean;
@@ -26,7 +26,7 @@ export interface ClientFacts {
     readonly isNobody: boolean;
     mayHear(heard: readonly Heard[]): boolean;
   };
-  /** The open transaction; undefined: there is none. */
+  /** `queued`: number of commands in the open transaction; undefined outside MULTI. */
   readonly transaction: { readonly queued: number | undefined };
   readonly blocked: {
     readonly isWaiting: boolean;
@@ -38,7 +38,7 @@ export interface ClientFacts {
     readonly counts: Readonly<Record<ChannelKind, number>>;
     readonly tracking: Pick<TrackingView, 'state'>;
   };
-  /** What stands in the way of its requests may be other than before (clients/gates.ts). */
+  /** Makes the session recompute its active gates (clients/gates.ts). */
   gatesChanged(): void;
 }
 

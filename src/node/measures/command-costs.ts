@@ -1,10 +1,10 @@
 /**
- * Costs of clients' commands in the slots that this node leads: by hash slot (CLUSTER SLOT-STATS), and by key (HOTKEYS). While nobody measures them, a
+ * Costs of clients' commands in the slots that this node leads: by hash slot (CLUSTER SLOT-STATS), and by key (HOTKEYS). While measuring is off, a
  * command only checks one boolean.
  *
- * Costs are counted where a command runs, whichever node it was sent through: the time that it used the event loop, on the leader alone, and the bytes
- * of request and reply as RESP2 writes them. A run that stopped for a load counts as time. A script counts as one command, with the keys that
- * it declares; its calls are counted for INFO and shown to MONITOR, again if the script had to begin again.
+ * Costs are counted where a command runs, whichever node it was sent through: the time that it used the event loop, on the leader alone, and the
+ * bytes of request and reply as RESP2 writes them. A run that was aborted to load data counts too. A script counts as one command, with the keys
+ * that it declares; its calls are counted for INFO and shown to MONITOR, again if the script had to begin again.
  *
  * While the node is busy it also samples which keys are used together (sampled-uses.ts).
  */
@@ -19,12 +19,12 @@ import { requestBytes } from './client-line.js';
 import { SampledUses } from './sampled-uses.js';
 
 export interface CommandCost {
-  /** undefined: of a unit over several slots. */
+  /** undefined for a unit over several slots. */
   readonly tableId: number | undefined;
   /** The command's keys; at least one. */
   readonly keys: readonly Buffer[];
   readonly micros: number;
-  /** Both 0 while it has no answer yet. */
+  /** Both are 0 for a run that produced no reply to send. */
   readonly bytesIn: number;
   readonly bytesOut: number;
 }
@@ -37,7 +37,7 @@ export interface CostWatcher {
 /** The slot that commands run in. */
 export interface CostPlace {
   readonly tableId: number | undefined;
-  /** undefined: of a unit over several slots. */
+  /** undefined for a unit over several slots. */
   readonly groupId?: number;
   /** True if the table keeps its keys in the order of their names. */
   readonly isByRange?: boolean;

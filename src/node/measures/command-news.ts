@@ -59,7 +59,10 @@ export class CommandNews {
   }
 }
 
-/** Pairs of a place in the histogram and a count. A command that is meant to wait is counted at 0 microseconds, which would say nothing about the node. */
+/**
+ * New calls since `before`, as pairs of a histogram bucket and a count. A blocking command's bucket 0 is left out: its blocking calls count as 0
+ * microseconds.
+ */
 function latenciesSince(now: CommandTotals, before: Uint32Array | undefined): readonly number[] {
   const found: number[] = [];
   for (let place = now.mayWait ? 1 : 0; place < now.latencies.length; place++) {

@@ -1,9 +1,8 @@
 /**
  * Counters of the commands that clients sent to this node, for INFO and LATENCY: calls, time until the reply, and errors.
  *
- * The time is from the request to its reply, also when another node replied: what a client waits for, without the network to it. For a command that is
- * meant to wait it is 0.
- * Bounds: a command's counters take about a kilobyte; error codes are counted up to `CODES_MAX`.
+ * The time is from the request to its reply, also when another node replied: what a client waits for, without the network to it. For a blocking
+ * call it is 0. Bounds: a command's counters take about a kilobyte; error codes are counted up to `CODES_MAX`.
  */
 import type { Args, CommandRow } from '../../commands/command.js';
 import type { CallTimes } from '../../commands/server/inside.js';
@@ -20,7 +19,7 @@ const CODES_MAX = 128;
 const OTHER_CODES = 'OTHER';
 
 export interface CommandTotals {
-  /** Whether the command is meant to wait; read for each call. */
+  /** Whether the command can block; cached because each call reads it. */
   readonly mayWait: boolean;
   readonly calls: number;
   readonly micros: number;
@@ -40,10 +39,10 @@ interface Figures extends CommandTotals {
   failed: number;
 }
 
-/** Told of calls: of those that begin while `hearsBegin`, and of those that end and took `slowMicros` or longer. */
+/** Observes calls: their start while `hearsBegin` is set, and their end if they took `slowMicros` or longer. */
 export interface CallWatcher {
   began(row: CommandRow, argv: Args, caller: Caller): void;
-  /** EXEC began, after the commands that it runs. */
+  /** Called for an EXEC, after `began` was called for each of its commands. */
   beganTogether(caller: Caller): void;
   ended(row: CommandRow, micros: number, argv: Args, caller: Caller): void;
 }
@@ -59,7 +58,7 @@ export class CommandStats {
   private readonly rows = new Map<CommandRow, Figures>();
   private readonly errors = new Map<string, number>();
   errorCount = 0;
-  /** Looked at for each call, so that a watcher who wants to hear of few of them costs the others nothing. */
+  /** Filters for the watcher, checked here so that most calls never reach it. */
   hearsBegin = true;
   slowMicros = 0;
   /** Number of resets. */
@@ -117,7 +116,7 @@ export class CommandStats {
     };
   }
 
-  /** A call that was answered as soon as it began, by a read: that has just looked at the clock, which is dear. */
+  /** Counts a read that was answered synchronously. It reuses the time that the read has just taken, since reading the clock is costly. */
   answered(row: CommandRow, reply: Reply, argv: Args, caller: Caller, startedAtMs: number): void {
     if (this.hearsBegin) this.watcher.began(row, argv, caller);
     const micros = Math.max(0, Math.round((this.env.latelyMs() - startedAtMs) * 1000));
@@ -238,7 +237,7 @@ function byName([one]: readonly [string, unknown], [other]: readonly [string, un
   return one < other ? -1 : 1;
 }
 
-/** Cumulative counts, at each power of two with calls between it and the one before. */
+/** Cumulative call counts at powers of two, leaving out those that add no calls. */
 function cumulative(latencies: Uint32Array): [micros: number, calls: number][] {
   const below: [number, number][] = [];
   let calls = 0;

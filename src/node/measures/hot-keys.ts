@@ -23,7 +23,7 @@ interface Search {
   readonly startedAtMs: number;
   readonly beganMs: number;
   readonly cpuBefore: ReturnType<ProcessFigures['cpu']>;
-  /** Sums over all commands with keys, over those in the chosen slots, and over those of these whose keys are counted. */
+  /** Sums over all commands with keys, over those in the chosen hash slots, and over the sampled ones among these. */
   readonly all: Sum;
   readonly chosen: Sum;
   readonly sampled: Sum;

@@ -75,7 +75,7 @@ export class LiveSettings {
     ]);
   }
 
-  /** A call that takes less is noticed neither by SLOWLOG nor by LATENCY. */
+  /** The shortest duration that SLOWLOG or LATENCY records. */
   get slowMicros(): number {
     const { slowlogLogSlowerThan: slower, latencyMonitorThreshold: thresholdMs } = this;
     return Math.min(

@@ -12,7 +12,7 @@ export interface ProcessFigures {
   connections(): number;
   counters(): Counters;
   memoryBytes(): number;
-  /** The machine's memory, and the most that this process used, and what it used at its start. */
+  /** The machine's memory, this process's peak use, and its use at the start. */
   memoryLimits(): { readonly systemBytes: number; readonly peakBytes: number; readonly startBytes: number };
   /** Bytes that V8 has allocated, and that it has reserved for that. */
   heap(): { readonly allocatedBytes: number; readonly activeBytes: number };

@@ -1,6 +1,4 @@
-/**
- * Present growth of counters for a second: over the last second or more, between two calls. It needs no timer.
- */
+/** Current rates of counters per second, measured between calls that are at least a second apart. It needs no timer. */
 /** Counts since the start. */
 export interface Counters {
   readonly connectionsAccepted: number;

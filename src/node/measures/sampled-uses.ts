@@ -1,8 +1,8 @@
 /**
- * Samples which keys of a slot are used together: for some commands, transactions and scripts that its leader runs, the positions of the first and the
- * last key. So PM sees where the slot can be cut without separating keys that are used together (pm/slots/best-cut.ts).
+ * Samples which keys of a slot are used together: for some commands, transactions and scripts that its leader runs, the positions of the first
+ * and the last key. So PM sees where the slot can be cut without separating keys that are used together (pm/slots/best-cut.ts).
  *
- * Samples are taken while the node is busy: only then slots are split for their load.
+ * A use is one command, transaction or script. Samples are taken only while the node is busy, since only then are slots split for their load.
  */
 import { unpacked } from '../../bytes.js';
 import type { PossibleCut } from '../../cluster/activity.js';
@@ -36,7 +36,7 @@ export class SampledUses {
   private unseen = 0;
   /** One use in so many is sampled. */
   private oneIn = 1;
-  /** Runs that belong to the use that is under way; 0: the next run begins another one. */
+  /** Commands left in the current use; 0: the next command begins a new one. */
   private runsLeft = 0;
   private isSampled = false;
   private use: Use | undefined;
@@ -57,7 +57,7 @@ export class SampledUses {
     if (this.isSampled) this.unseen = 0;
   }
 
-  /** Before a command runs. False: its keys aren't sampled, and there is nothing to be said of its end. */
+  /** To be called before a command runs. False: it isn't sampled, and `ended` must not be called. */
   beginRun(): boolean {
     if (this.runsLeft === 0) this.begin(1);
     if (this.isSampled) return true;
@@ -65,7 +65,7 @@ export class SampledUses {
     return false;
   }
 
-  /** Keys of a command that runs, or of a script that didn't declare them. */
+  /** Adds keys to the current sample: a command's own, or those of a call that a script makes. */
   touched(keysOf: () => readonly Buffer[]): void {
     if (!this.isSampled) return;
     for (const key of keysOf()) {
@@ -75,7 +75,7 @@ export class SampledUses {
     }
   }
 
-  /** After a sampled command has run. */
+  /** To be called after a sampled command has run. */
   ended(): void {
     this.runsLeft--;
     if (this.runsLeft > 0 || this.use === undefined) return;
@@ -92,16 +92,16 @@ export class SampledUses {
 }
 
 /**
- * Places to cut the interval, and how many uses would be left of each, right of it, and on both sides. Pure.
+ * Places to cut the interval, each with the number of uses left of it, right of it, and across it. Pure.
  *
- * The places are those of the older half, and the newer half is counted: where keys only grow, all that comes is right of all that was, and no cut
- * shares out the load. What lies outside of the interval is left out: the slot has been split since.
+ * The places come from the older half of the samples, and the newer half is counted. So with ascending keys all counted uses lie right of every
+ * place, which shows that no cut would share the load. Uses outside the interval date from before a split, and are left out.
  */
 export function possibleCuts(inOrder: readonly Use[], interval: Interval): readonly PossibleCut[] {
   const own = inOrder.filter(({ from, to }) => isWithin(from, interval) && isWithin(to, interval));
   const half = Math.floor(own.length / 2);
   const [older, counted] = [own.slice(0, half), own.slice(half)];
-  // Both ends: where all uses begin with the same key, only a cut behind it shows that they need more.
+  // Take both ends: if all uses begin with the same key, only a cut after it shows that they span more.
   const ends = older.flatMap(({ from, to }) => [from, to]).sort(compared);
   const places = new Set<Position>();
   for (let part = 1; part <= CUTS_MAX; part++) {

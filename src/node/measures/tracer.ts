@@ -24,7 +24,7 @@ const TRACE_ID_BYTES = 16;
 const WORD_BYTES = 4;
 
 export class Tracer {
-  /** The request that the present synchronous call belongs to. */
+  /** The span of the request that is running synchronously right now, if it is traced. */
   private current: OpenSpan | undefined;
 
   private constructor(
@@ -62,7 +62,7 @@ export class Tracer {
     };
   }
 
-  /** Called when a slot is asked for the current request; undefined: that is not traced. */
+  /** Opens a span for a slot request of the current client request; undefined if that is not traced. */
   asksSlot(groupId: number): FollowedRequest | undefined {
     const { current } = this;
     if (current === undefined) return undefined;
@@ -122,7 +122,7 @@ export class FollowedRequest implements Followed {
     private readonly sendsContext: boolean,
   ) {}
 
-  /** The ids for the leader; undefined: its version doesn't know them. */
+  /** The trace context to send to the leader; undefined while some nodes' version doesn't support it. */
   get context(): Buffer | undefined {
     return this.sendsContext ? this.span.context : undefined;
   }

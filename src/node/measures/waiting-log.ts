@@ -3,7 +3,7 @@
  */
 import type { Env, Timer } from '../../env.js';
 
-/** Shorter waits are elections, and not logged. */
+/** Interval between two checks, long enough that most elections are not logged. */
 const LOOK_MS = 3000;
 
 export class WaitingLog {

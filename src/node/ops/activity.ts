@@ -30,20 +30,20 @@ export interface ActivityParts {
   readonly figures: Pick<ProcessFigures, 'cpu' | 'loop' | 'memoryBytes' | 'connections' | 'machineIdleMs'>;
   readonly disk: () => DiskFigures;
   readonly monotonicMs: () => number;
-  /** undefined while its data is being opened. */
+  /** The node; undefined while its data is being opened. */
   node(): Pick<Node, 'replicas' | 'readiness'> | undefined;
 }
 
-/** Reports come in bursts where leaderships move. */
+/** Shortest span that an activity covers: reports come in bursts when leaderships move. */
 const SPAN_MS_MIN = 500;
 const SLOW_COMMANDS_MAX = 16;
 const SLOW_WORDS_MAX = 8;
-/** The hottest keys are sorted out of many thousand. */
+/** Hot keys are sent less often, because finding them sorts thousands of keys. */
 const HOT_KEYS_EVERY_MS = 5000;
 const HOT_KEYS_MAX = 16;
 /** A node is busy when its event loop works for at least this share of the time: with less, PM splits no slot, whatever `split-busy` says. */
 const BUSY = 0.01;
-/** A slot keeps a busy node busy when it runs at least this share of its commands. */
+/** On a busy node, possible cuts are reported for slots that run at least this share of the commands. */
 const MUCH = 0.25;
 
 export class ActivityReader {
@@ -84,7 +84,7 @@ export class ActivityReader {
     };
   }
 
-  /** A replica that has just begun to lead also counts what it applied before. */
+  /** Commands run since the last report, for each slot led here. A new leader's count includes what it applied as a follower in that span. */
   private slots(isBusy: boolean, spanMs: number): readonly SlotActivity[] {
     const { runCounts } = this.parts.view.costs;
     const replicas = this.parts.node()?.replicas;

@@ -1,6 +1,4 @@
-/**
- * Size and free space of a folder's disk, for people. Read now and then; questions are answered with the last values.
- */
+/** Size and free space of a folder's disk, for display. Callers get the last values, which are refreshed in the background. */
 import { statfs } from 'node:fs/promises';
 import { freeBytesOf } from '../../storage/free-bytes.js';
 

@@ -74,7 +74,7 @@ export function nodeMetrics(node: Node, figures: ProcessFigures): Registry {
   return registry;
 }
 
-/** A new group's first leader, or one that was asked to take over, is nothing that anybody has to know of. */
+/** Counts only elections that replace a lost leader: a new group's first election and a planned handover need no attention. */
 function electionMetric(metric: AddMetric, node: Node): void {
   const help = 'Leaders elected here in place of one that was lost';
   metric('elections_total', help, () => node.replicas.figures.elections);

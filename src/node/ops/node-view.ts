@@ -25,7 +25,7 @@ import { Keyspace } from './keyspace.js';
 import { StatsSection } from './stats-section.js';
 
 export function nodeView(
-  /** undefined while its data is being opened. */
+  /** The node; undefined while its data is being opened. */
   node: () => Node | undefined,
   config: Readonly<Record<string, unknown>>,
   figures: ProcessFigures,

@@ -1,6 +1,6 @@
 /**
  * The best place to split a slot of a table by range: the middle of its data on disk. If the slot is written to at one end only, as by growing keys,
- * it is that end: then the old data rests, and the new slot takes the new keys.
+ * it is that end: then the old slot gets no more writes, and the new slot takes the new keys.
  */
 import { packed } from '../../bytes.js';
 import { nameOf, parseRecordKey, recordRangeEnd, recordRangeStart } from '../../slot/model/keys.js';
@@ -11,19 +11,19 @@ import { firstRows } from '../../storage/engine/rows.js';
 
 /** Below this size LevelDB may know no size, because the data is in memory. Then keys are counted. */
 const MEASURABLE_BYTES = 32 * 1024 * 1024;
-/** Keys that are counted at most. */
+/** The most keys that are walked to find the middle one. */
 const COUNTED_MAX = 100_000;
 const STEP_KEYS = 1000;
-/** Halvings of the range between two names: more than a good place needs. */
+/** Most steps of the binary search between two names: more than a good place needs. */
 const STEPS_MAX = 64;
-/** Bytes of a name that are halved at once. */
+/** Bytes of a name that one step of the search treats as a number. */
 const DIGITS = 6;
 /** Distance from the middle that is near enough, as a share of all keys. */
 const NEAR = 1 / 32;
 
 type Rows = Pick<Engine, 'iterate' | 'sizeOf'>;
 
-/** The best place; undefined: there is none, or not yet. */
+/** The key name at which to split; undefined: there is no good place, or none yet. */
 export async function cutPlaceOf(
   engine: Rows,
   { stateId, keys, order, own }: Pick<SlotState, 'stateId' | 'keys' | 'order' | 'own'>,
@@ -36,7 +36,7 @@ export async function cutPlaceOf(
     : middleKey(engine, all, keys));
   if (middle === undefined) return undefined;
   const [low, high] = order.written?.mostIn(own.all ?? order.whole) ?? [middle, middle];
-  // The beginning of a name is one, too.
+  // A prefix of a name is a valid place too.
   return (earlierOf(laterOf(middle, low), high) as string).slice(0, CUT_BYTES_MAX);
 }
 

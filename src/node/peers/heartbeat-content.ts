@@ -1,7 +1,7 @@
 /**
  * Content of a node's heartbeat: free disk space, whether the node is about to stop or busy, and the time in its slots.
  *
- * The slots' time is sent because a process that has just started does not know it, and a clock that stood still or has another speed shows a wrong one
+ * Slot time is sent because a process that has just started does not know it, and a clock that stood still or runs at another speed has it wrong
  * (slot/model/stamp.ts). It is sent when a peer is connected, and every `TIMES_EVERY_MS`; only for slots with keys that expire.
  */
 import type { Env } from '../../env.js';

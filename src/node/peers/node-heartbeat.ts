@@ -28,11 +28,11 @@ interface Hearing {
 }
 
 export class NodeHeartbeat {
-  /** Last message of each connected peer. */
+  /** What is known of each connected peer, and when its last message came. */
   private readonly heardFrom = new Map<NodeId, Hearing>();
   private timer: Timer | undefined;
   private lastLookMs = 0;
-  /** After this time the node has read what arrived while it was stopped. */
+  /** After a pause of this process, messages read before this time may be old. */
   private catchesUpUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(
@@ -92,7 +92,7 @@ export class NodeHeartbeat {
     return nowMs - this.lastLookMs > 2 * this.settings.heartbeatMs;
   }
 
-  /** Takes a peer's announcements. A busy peer is not missed before its work should be done. */
+  /** Records what a peer's heartbeat announces. A busy peer's silence counts only from the announced end of its work. */
   reported(
     peer: NodeId,
     { stopping, busyMs }: { readonly stopping: boolean; readonly busyMs: number },

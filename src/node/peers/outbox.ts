@@ -11,7 +11,7 @@ import type { Lane, NodeId, PeerTransport } from '../../rpc/transport.js';
 const LANES = ['sync', 'ack', 'control'] as const;
 type RaftLane = (typeof LANES)[number];
 
-/** A message is cut off once it holds this much entry data, so that slots interleave. */
+/** A batch is sent as soon as it holds this much entry data, so that slots interleave. */
 const CHUNK_BYTES = 256 * 1024;
 
 interface Letter {
@@ -22,13 +22,13 @@ interface Letter {
 /** Messages to one node. Not a Map, because a Map that is emptied at each turn allocates a new table each time. */
 interface Letters extends Record<RaftLane, Letter | undefined> {
   readonly to: NodeId;
-  /** True if the next flush looks at them. */
+  /** Whether this is in the `waiting` list. */
   isWaiting: boolean;
 }
 
 export class Outbox {
   private readonly letters = new Map<NodeId, Letters>();
-  /** Letters that the next flush looks at: a turn has something for a few nodes, however many there are. */
+  /** The nodes that the next flush sends to: only a few in each turn, however large the cluster is. */
   private readonly waiting: Letters[] = [];
 
   constructor(

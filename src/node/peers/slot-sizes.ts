@@ -10,9 +10,9 @@ import type { NodeSlot } from '../world/node-slot.js';
 import { cutPlaceOf } from './cut-place.js';
 
 const MEASURE_MS = 30_000;
-/** Interval at which slots by range that have no size yet are measured: they may grow fast, or somebody may wait to split them further. */
+/** Delay before unmeasured slots by range are measured. It is short: they may grow fast, or be due for another split. */
 const LOOK_MS = 1000;
-/** Smaller differences are not reported. */
+/** Sizes are rounded to a multiple of this. */
 const STEP_BYTES = 64 * 1024;
 
 export interface SlotSize {
@@ -76,7 +76,7 @@ export class SlotSizes {
       try {
         this.sizes.set(slot, { stateId, ...(await this.sizeOf(slot)) });
       } catch (why) {
-        // The engine is closing: no size is needed any more.
+        // Warn unless the node is stopping: then the engine is closed, and no size is needed.
         const { groupId, slot: number } = slot.descriptor;
         if (this.timer !== undefined)
           this.env.log.warn('a slot was not measured', { groupId, slot: number, why });

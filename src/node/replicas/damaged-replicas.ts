@@ -135,7 +135,7 @@ export class DamagedReplicas {
     return lost;
   }
 
-  /** Throws when no replica here can go on and no other node can rebuild them: then the operator must know at once. */
+  /** Throws if all replicas here are damaged and have no copy on another node: the operator must know at once. */
   requireHope(view: TopologyView, nodeId: number, healthy: number): void {
     const lost = withoutPeers(this.all, view, nodeId);
     for (const { descriptor, why } of lost)

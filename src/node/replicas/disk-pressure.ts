@@ -60,7 +60,7 @@ export class DiskPressure {
     const space = -quorumValue(leader.status.configuration, (member) => -this.of(nodeOf(member)));
     if (space < LOW) return false;
     if (space >= RESERVED) return true;
-    // A unit's later steps must not be refused, only its first.
+    // Only a unit's `lock` step is refused: its later steps must get through.
     return group.kind === 'step' ? group.step.kind === 'lock' : group.commands.some(takesRoom);
   }
 

@@ -1,6 +1,4 @@
-/**
- * Writes of async tables that were lost in slots that this node led, since its start: for INFO, metrics and the log.
- */
+/** Counts the acknowledged writes of async tables that were lost in slots led by this node, since its start: for INFO, metrics and the log. */
 import type { Log } from '../../env.js';
 import type { LostWriteCount } from '../../slot/async/lost-writes.js';
 import type { NodeSlot } from '../world/node-slot.js';

@@ -1,6 +1,6 @@
 /**
- * All that a node does by itself about who belongs to its groups: it works towards desired members where it leads
- * (memberships.ts), finds out what became of replicas that are not desired any more (removals.ts), and goes on alone where it is told to (survivors.ts).
+ * Starts and stops a node's background work on its groups: reaching the desired members where it leads (memberships.ts), removing replicas that
+ * are no longer desired (removals.ts), recovering groups on an operator's order (survivors.ts), and splits and merges (splits/slot-changes.ts).
  */
 import type { Env } from '../../env.js';
 import type { MemberId } from '../../raft/message.js';
@@ -29,7 +29,7 @@ export interface MembershipReconcilerParts {
   readonly replicas: Replicas;
   readonly leaders: Leaders;
   readonly forwarder: Forwarder;
-  /** Tells PM soon how members and leaders stand. */
+  /** Schedules an early report to PM. */
   readonly reporter: { soon(): void };
 }
 

@@ -1,8 +1,8 @@
 /**
- * Works towards the desired members of the groups that this node leads: looks a few times a second, takes one step a group.
+ * Moves the groups that this node leads towards their desired members: one step for each group, a few times a second.
  *
- * Nothing is remembered that a crash could lose: membership-plan.ts decides from what is there. What the core refuses now is
- * tried again by the next look.
+ * It keeps no state that a crash could lose: membership-plan.ts decides from the current configuration. A step that Raft refuses is tried again
+ * in the next round.
  */
 import type { Env, Timer } from '../../env.js';
 import type { MemberId } from '../../raft/message.js';
@@ -14,11 +14,11 @@ import type { Replicas } from './replicas.js';
 export interface MembershipsParts {
   readonly env: Env;
   readonly replicas: Pick<Replicas, 'all'>;
-  /** Undefined: no other members than the initial voters were ever desired, or the group is not known. */
+  /** A group's desired members; undefined if they never differed from the initial voters, or the group is not known. */
   readonly desired: (groupId: number) => readonly MemberId[] | undefined;
-  /** How long ago a peer must have answered to count as alive. */
+  /** How recently a peer must have answered to count as alive. */
   readonly aliveMs: number;
-  /** A led group's members have become those that are desired. */
+  /** Called when a group led here has reached its desired members. */
   readonly settled: () => void;
 }
 
@@ -26,11 +26,11 @@ const LOOK_MS = 200;
 /** Attempts of one leadership to hand over before an undesired leader removes itself instead. */
 const HAND_OVERS_MAX = 3;
 
-/** What the last look found of a group whose members were not those that are desired. */
+/** What the last round recorded of a group that has not reached its desired members. */
 interface Work {
   readonly term: number;
   readonly handOvers: number;
-  /** Why it waits, so that it is said once. */
+  /** Why the change waits, kept so that each reason is logged once. */
   readonly why: string;
 }
 
@@ -60,7 +60,7 @@ export class Memberships {
     const slots = [...this.parts.replicas.all];
     const expected = new Set(slots.map(({ state }) => state.own.expectedSource));
     for (const slot of slots) {
-      // Two that are merged have the same members until that is done.
+      // Skip both slots of a merge: their members must stay the same until it is done.
       const isIts = slot.isLeader && !slot.reshaping.isBusy && !expected.has(slot.descriptor.groupId);
       const desired = isIts ? this.parts.desired(slot.descriptor.groupId) : undefined;
       if (desired !== undefined) this.lookAt(slot, desired, before.get(slot.descriptor.groupId));
@@ -83,7 +83,7 @@ export class Memberships {
       aliveMs: this.parts.aliveMs,
     });
     if (step.kind !== 'done') {
-      // Asleep, nobody answers the leader, and so nobody counts as alive.
+      // The members of an idle group send no replies, and would count as down.
       slot.wakeGroup();
       this.work.set(groupId, this.take(step, slot, work));
     } else if (before !== undefined) {
@@ -91,7 +91,7 @@ export class Memberships {
     }
   }
 
-  /** Takes the step; answers what to remember of it. */
+  /** Takes the step, and returns the record for the next round. */
   private take(step: Exclude<MembershipStep, { kind: 'done' }>, slot: NodeSlot, work: Work): Work {
     switch (step.kind) {
       case 'wait':

@@ -1,4 +1,4 @@
-/** What the replicas of a node are given, and what one of them is called. */
+/** The dependencies of a node's replicas. */
 import type { Env } from '../../env.js';
 import type { Message } from '../../raft/message.js';
 import type { Reply } from '../../resp/reply.js';
@@ -29,12 +29,12 @@ export interface ReplicasParts extends DamageParts {
   readonly pool: SharedPool;
   readonly snapshots: SlotSnapshots<NodeSlot>;
   readonly post: (toNodeId: number, groupId: number, message: Message) => void;
-  /** A leader of the group spoke to a member of this node that isn't here (yet). */
+  /** Called when a group's leader has sent a message to a member that doesn't exist on this node yet. */
   readonly leaderHeard: (groupId: number, leader: Leadership) => void;
   readonly statusChanged: (slot: NodeSlot) => void;
   readonly entryApplied: (slot: NodeSlot, entry: BinlogEntry) => void;
   readonly channels: () => Pick<Channels, 'copiesAreOld' | 'keysAreFollowed' | 'tellAll'>;
-  /** There is something for a client that waits, here or at another node; without a session: for all of that node's. */
+  /** Wakes a blocked client of this node or another; with an empty session, all of that node's clients that wait in the group. */
   readonly wakeClient: (groupId: number, waiter: Waiter) => boolean;
   readonly isDown: (nodeId: number) => boolean;
   readonly featureLevel: () => number;

@@ -33,7 +33,7 @@ const FIRST_ELECTIONS_MS = 10_000;
 
 export class Readiness {
   private hasBeenReady = false;
-  /** When first some of its slots had a leader, and others had none. */
+  /** When the node first knew a leader of any slot after its start. */
   private partlyLedSinceMs: number | undefined;
   private leaderlessSinceMs: number | undefined;
   /** The group whose leader is asked for: a node without replicas learns of no leader unless it asks. */
@@ -48,10 +48,10 @@ export class Readiness {
     this.notice = notice;
   }
 
-  /** Called regularly, whether anybody asks /readyz or not: it notes that the node was ready once, and when the last leader was lost. */
+  /** Records that the node has been ready, and when it lost its last leader. Called whenever a slot changes, not only for /readyz. */
   look(): void {
     const view = this.host.topology();
-    // Not `reasons`: in a start that would put all slots that wait into words, for each slot that doesn't any more.
+    // `reasons` is avoided here: during a start it would describe all waiting slots again each time that one gets a leader.
     for (const _ of this.held(view)) return void (this.beforeSlots(view) ?? this.isServed(view));
   }
 
@@ -69,7 +69,7 @@ export class Readiness {
     return placement?.trouble ? `: ${placement.trouble}` : '';
   }
 
-  /** What it waits for before its slots matter. */
+  /** What the node waits for before its slots matter; undefined: nothing. */
   private beforeSlots(view: TopologyView): string | undefined {
     const { stopping, nodeId } = this.host;
     if (stopping) return 'the node is stopping';
@@ -125,7 +125,7 @@ export class Readiness {
     return this.host.leaders.of(groupId) !== undefined;
   }
 
-  /** Stops at the first that isn't. */
+  /** Whether all slots held here have a known leader. */
   private isWhollyLed(view: TopologyView): boolean {
     for (const { group } of this.held(view)) if (!this.isLed(group.groupId)) return false;
     return true;

@@ -1,24 +1,25 @@
 /**
- * Whether a member is removed from its group for good, as far as a replica here can prove it.
+ * Proves, from a local replica, that a member is removed from its group for good.
  *
- * `removed` is said by a leader that has applied an entry of its own term, of a member that the configuration it has applied is
- * without: plain, and followed in the log by another configuration entry, committed too. (When there is none, the leader adds one
- * that changes nothing, and says `removed` the next time.) It is proof for a member whose own term is not higher than the leader's, and
- * that its node's newest topology does not desire. For then
- *   - the configuration that names the member is older. An initial voter is in the first one. Any other was called by a
- *     leader that had applied the configuration with it; had it acknowledged anything to that leader, or to a later one, its own
- *     term would be at least that leader's. So the leader that answers leads in that term or a later one, and has applied all that
- *     was committed before it: the configuration that names the member, and one that doesn't.
- *   - nobody waits for its vote. What a member knows to be committed is not on its disk; after a restart of all of them those who
- *     remain would ask the removed for votes, because they forgot that the removal was committed. But a log with a later
- *     configuration entry proves it (raft/membership.ts), and a majority of those who remain has such a log.
- *   - nobody counts on it later. A leader that hasn't heard of the newest topology may name it once more; but the member counts for
- *     something there only after it has acknowledged entries of that leader's later term, and then the answer is too old.
- *   - it isn't needed again: an incarnation that a topology once ceased to desire is desired by no later one.
+ * A leader answers `removed` if it has applied an entry of its own term, and its applied configuration lacks the member, is not joint, and is
+ * followed in the log by another committed configuration entry. (If there is none, the leader adds one that changes nothing, and answers
+ * `removed` the next time.) That is proof for a member whose term is not higher than the leader's, and that its node's newest topology does not
+ * desire, because:
+ * - The configuration that names the member is older. An initial voter is in the first one. Any other member was created by a message from a
+ *   leader that had applied the configuration with it; had it acknowledged anything to that leader or a later one, its term would be at least
+ *   that leader's. So the answering leader leads in that term or a later one, and has applied all that was committed before it: the configuration
+ *   with the member, and one without.
+ * - No member needs its vote. The commit index may not be on disk, so after a restart of all members the remaining ones could forget that the
+ *   removal was committed, and ask the removed member for votes. But a log with a later configuration entry proves the commit
+ *   (raft/membership.ts), and a majority of the remaining members has such a log.
+ * - No leader counts on it later. A leader with an older topology may add it again, but the member counts there only after it has acknowledged
+ *   entries of that leader's later term, and then this answer is too old to be proof.
+ * - It isn't needed again: once a topology no longer desires an incarnation, no later one does.
+ *
  * A member that has acknowledged nothing may be destroyed on a stale answer. Nothing is lost with it.
  *
- * A removed member may have gone on to a later term that its group never heard of. It would wait for ever for proof of that
- * term: so the leader hears of it here, as from any member, and leads the next time in a later one.
+ * A removed member may have reached a term that its group never saw, and would wait for ever for a proof of that term. So the leader adopts the
+ * member's term here, and is elected again in a later one.
  */
 import type { Env } from '../../env.js';
 import type { MemberId } from '../../raft/message.js';
@@ -52,20 +53,20 @@ export class RemovalProofs {
     return { verdict: 'unknown', term };
   }
 
-  /** This leader's term is over, and it asks to lead again. */
+  /** Makes the leader step down to the member's higher term, and campaign again. */
   private heardOfTerm(slot: NodeSlot, from: MemberId, term: number): void {
     slot.receive({ kind: 'voteReply', granted: false, from, to: slot.descriptor.memberId, term });
     slot.raft.campaign(this.env.monotonicMs());
   }
 
-  /** Nothing was changed since. */
+  /** Whether the applied configuration entry is this leader's confirmation, with no change since. */
   private isConfirmed(slot: NodeSlot): boolean {
     const { term, configurationIndex } = slot.status;
     const confirmation = this.confirmations.get(slot);
     return confirmation?.term === term && confirmation.index === configurationIndex;
   }
 
-  /** The core takes it only when no other change is unapplied: what is applied now is what it confirms. */
+  /** Proposes a confirmation. Raft accepts it only if no other change is unapplied, so it confirms the configuration applied now. */
   private confirm(slot: NodeSlot): void {
     const result = slot.proposeConfiguration(CONFIRM);
     if (result.kind === 'accepted') this.confirmations.set(slot, { term: result.term, index: result.index });

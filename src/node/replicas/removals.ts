@@ -1,10 +1,10 @@
 /**
- * Finds the replicas here that are no longer desired, and has those destroyed that their group has removed.
+ * Destroys the local replicas that are no longer desired, once their groups have removed them.
  *
- * The topology alone destroys nothing: the group may still count on the replica. It is asked: every second or so, the
- * leader if one is known, else the group's nodes in turn, desired ones and those that the replica's own log names. Only what `Standing` promises, from a term that is not older than
- * the replica's own, is proof (the argument stands in removal-proof.ts). A damaged replica takes part in nothing whatever it promised:
- * for it the answer of any leader will do, which shows that the group lives without it.
+ * The topology alone destroys nothing, since the group may still count on the replica. About once a second the node asks the known leader or, in
+ * turn, the group's other nodes: the desired ones, and those in the replica's own configuration. Only the verdict `removed`, from a term not
+ * older than the replica's, is proof (removal-proof.ts has the argument). A damaged replica takes no part in its group anyway, so for it
+ * `removed` from any term will do: it shows that the group works without it.
  */
 import type { Env, Timer } from '../../env.js';
 import type { MemberId } from '../../raft/message.js';
@@ -19,7 +19,7 @@ export interface RemovalsParts {
   readonly env: Env;
   readonly node: { readonly nodeId: number; members(groupId: number): readonly number[] };
   readonly replicas: Pick<Replicas, 'all' | 'destroy' | 'damaged' | 'destroyDamaged'>;
-  /** As in Memberships. */
+  /** A group's desired members; undefined if they never differed from the initial voters, or the group is not known. */
   readonly desired: (groupId: number) => readonly MemberId[] | undefined;
   readonly leaders: Pick<Leaders, 'of'>;
   readonly forwarder: Pick<Forwarder, 'askStanding'>;
@@ -27,13 +27,13 @@ export interface RemovalsParts {
 
 const ASK_MS = 700;
 const ASK_JITTER_MS = 600;
-/** Questions of one round; the others' turn comes with the next. */
+/** Replicas asked about in one round; the rest follow in later rounds. */
 const QUESTIONS_MAX = 256;
 
 export class Removals {
   private timer: Timer | undefined;
   private round = 0;
-  /** The node that last said that it leads, by group. It may have to be asked twice, and this node learns of such leaders in no other way. */
+  /** The node that last answered as leader, by group. It may have to be asked twice, and this node has no other way to learn of it. */
   private readonly leaderNodeIds = new Map<number, number>();
 
   constructor(private readonly parts: RemovalsParts) {}
@@ -97,7 +97,7 @@ export class Removals {
     const { node, leaders } = this.parts;
     const others = node.members(groupId).filter((nodeId) => nodeId !== node.nodeId);
     const known = this.leaderNodeIds.get(groupId) ?? leaders.of(groupId)?.nodeId ?? ownLeader;
-    // Every other time somebody else: who led may be gone for good.
+    // Ask another member in every second round: the known leader may be gone for good.
     const isLeadersTurn = this.round % 2 === 0 && known !== 0 && known !== node.nodeId;
     return isLeadersTurn ? known : others[Math.floor(this.round / 2) % Math.max(1, others.length)];
   }

@@ -1,13 +1,13 @@
 /**
- * The replicas on this node: created, opened again, fed, destroyed.
+ * The replicas on this node: creates and reopens them, passes them messages and requests, and destroys them.
  *
- * But for a split (reshaped-replicas.ts) a replica is created in two ways only, and its descriptor is durable before it sends anything.
- * With a vote: when the topology names this node among the group's initial voters, and the node never had the group. Without: when a leader
- * speaks to a member that the topology desires here and the node never was; such a one is empty, votes for nobody, and learns all else from
- * its leader. The message that calls it is dropped, as all that come before the descriptor is durable: the leader speaks again.
+ * Apart from splits (reshaped-replicas.ts) a replica is created in only two ways, and its descriptor is durable before it sends anything:
+ * - As a voter, when the topology names this node among the group's initial voters, and the node never had the group.
+ * - Without a vote, when a leader sends a message to a member that the topology desires here and that never existed here. It starts empty and
+ *   gets everything from its leader. Messages that arrive before the descriptor is durable are dropped; the leader sends again.
  *
- * A node holds one replica of a group: while one stands, a damaged one too, no other member of the group is created. What the node was
- * once it never is again: group ids are not reused, nor are members.
+ * A node holds one replica of a group: while one exists, even a damaged one, no other member of the group is created. A member that was removed
+ * is never created again: neither group ids nor member ids are reused.
  */
 import type { DamagedMember } from '../../cluster/topology.js';
 import type { MemberId, Message } from '../../raft/message.js';
@@ -94,8 +94,8 @@ export class Replicas {
   }
 
   /**
-   * A replica that was here before the restart. A damaged one stays shut: its log or its vote may be short of what it promised, so
-   * it must neither vote nor answer; nor may its group be created here anew.
+   * Reopens a replica from before the restart. A damaged one stays shut: it may have lost log entries or a vote that it promised, so it must
+   * neither vote nor answer, and its group must not be created here again.
    */
   async reopen(recovered: RecoveredReplica, stored: StoredState | undefined): Promise<void> {
     const { replicaId } = recovered;
@@ -120,8 +120,8 @@ export class Replicas {
   }
 
   /**
-   * All that was here is opened again, or isn't. Rejects where nothing here can go on and nobody else can help: then the operator
-   * must know at once.
+   * To be called after all replicas were reopened: writes tombstones for the unidentified ones, and resumes splits and merges. Rejects if damage
+   * leaves the node unable to go on, so that the operator knows at once.
    */
   async settleDamage(view: TopologyView, nodeId: number): Promise<void> {
     this.lastReplicaId = await this.unidentified.writeTombstones(
@@ -179,7 +179,7 @@ export class Replicas {
     }
   }
 
-  /** The group has removed this replica's member, as a leader said in `term`. */
+  /** Destroys a replica that its group has removed, according to a leader of `term`. */
   destroy(slot: NodeSlot, term: number): Promise<void> {
     return this.next(async () => {
       const { voters: _voters, ...member } = slot.descriptor;
@@ -215,7 +215,7 @@ export class Replicas {
   readonly leave: LocalSlots['leave'] = (groupId, session, part) =>
     this.byGroup.get(groupId)?.serving.blocked?.leave(session, part);
 
-  /** What the replica here knows. One that is no longer desired may be in terms that its group knows nothing of. */
+  /** The leader and term that the local replica knows. An undesired follower reports none: its term may be ahead of its group's. */
   leadership(groupId: number): Leadership {
     const slot = this.byGroup.get(groupId);
     if (slot === undefined) return { nodeId: 0, term: 0 };
@@ -253,7 +253,7 @@ export class Replicas {
   private async followNow(view: TopologyView, nodeId: number): Promise<void> {
     for (const place of view.groups()) {
       const { groupId, birthNodeIds } = place.group;
-      // Desired or not: a group may need its first voters to learn of anything.
+      // Create an initial voter even if it is no longer desired: the group may need its vote to make any change.
       if (!birthNodeIds.includes(nodeId) || this.byGroup.has(groupId) || this.past.hasAny(groupId)) continue;
       const voters = birthNodeIds.map((id) => memberOf(id, 0));
       await this.giveBirth(place, memberOf(nodeId, 0), voters);
@@ -266,13 +266,16 @@ export class Replicas {
         await this.damaged.removeForGood(replica);
   }
 
-  /** Created at once, if no other member of the group is here: that one must go first, and may now ask whom to. */
+  /**
+   * Creates the member that a leader has addressed. If another member of the group is here, that one must be removed first; recording the leader
+   * gives it a node to ask.
+   */
   private called(groupId: number, message: Message): void {
     this.parts.leaderHeard(groupId, { nodeId: nodeOf(message.from), term: message.term });
     if (this.isHeld(groupId) || this.unborn.has(groupId)) return;
     this.unborn.add(groupId);
     void this.next(async () => {
-      // The topology may be another one by now, or a replica may have been created from it.
+      // Check again: the topology may have changed, or a replica may have been created meanwhile.
       if (!this.isHeld(groupId) && this.mayBeBorn(groupId, message.to))
         await this.giveBirth(this.view.place(groupId)!, message.to, []);
       this.unborn.delete(groupId);

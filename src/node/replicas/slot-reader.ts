@@ -65,7 +65,7 @@ export class LedSlots implements SlotReader {
   async *readLog(groupId: number, afterIndex: number): AsyncGenerator<LogPart, void> {
     const slot = await this.led(groupId);
     const { commitIndex: last, lastIndex } = slot.status;
-    // Entries that are being replicated have a time already.
+    // Entries still being replicated carry earlier times, so the log is complete up to now only if there are none.
     const isQuiet = lastIndex === last && slot.appliedTo.index === last;
     const nowMs = slot.clock.nowMs();
     yield { lastIndex: last, nowMs, throughMs: isQuiet ? nowMs : slot.clock.lastStampMs };

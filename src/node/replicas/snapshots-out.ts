@@ -1,12 +1,12 @@
 /**
- * Snapshots on their way out: one a member of a group, in the order of the asking, `outgoingMax` at a time, at one pace.
+ * Sends snapshots: one for each member of a group, in the order requested, `outgoingMax` at a time, under one rate limit.
  *
- * A node that takes in enough already says so; what is meant for it waits `retryMs`, or until one that it took has ended, and others
- * go first.
+ * A node that already receives enough answers `busy`. Its snapshots then wait `retryMs`, or until another transfer to it has ended, and others go
+ * first.
  *
- * Whatever becomes of one, its slot is told once: Raft sends that member nothing before. Of a failure it is told `retryMs` later, so
- * that the next try is not at once. While one is under way, and for a silence's length after, the log behind it is kept
- * for the member, within a bound: else a busy slot would have compacted what comes next before the member can ask.
+ * Each snapshot's result is reported to its slot exactly once; until then Raft sends that member no entries. A failure is reported `retryMs`
+ * late, to delay the retry. During a transfer, and for `silenceMs` after it, the log that follows the snapshot is kept, within a bound: otherwise
+ * a busy slot would compact the next entries before the member can fetch them.
  */
 import type { Timer } from '../../env.js';
 import { membersOf } from '../../raft/membership.js';
@@ -37,17 +37,17 @@ interface Kept<R> {
 }
 
 export class OutgoingSnapshots<R> {
-  /** Every one that its slot has not been told of yet: waiting, under way, or failed and resting. Bounded by members. */
+  /** All snapshots not yet reported to their slots: waiting, under way, or failed. At most one for each member. */
   private readonly asked = new Map<string, Wanted<R>>();
   private waiting: Wanted<R>[] = [];
-  /** Nodes that said that they are busy; forgotten after `retryMs`, or when one of ours there ends. */
+  /** Nodes that answered `busy`; forgotten after `retryMs`, or when a transfer from here to that node ends. */
   private readonly busy = new Set<NodeId>();
   private readonly underWay = new Map<string, Outgoing<R>>();
-  /** Delivered a moment ago. */
+  /** Snapshots delivered within the last `silenceMs`, whose following log is still kept. */
   private readonly kept = new Set<Kept<R>>();
   private readonly timers = new Set<Timer>();
   private readonly throttle: Throttle;
-  /** Names this process among all that ever bear our node id. */
+  /** A random id of this process, which keeps transfer ids unique across restarts. */
   private readonly boot: string;
   private transfers = 0;
   private closed = false;
@@ -66,10 +66,10 @@ export class OutgoingSnapshots<R> {
   }
 
   wanted(slot: Slot<R>, member: MemberId): void {
-    // What it had is another slot's: an empty state would be taken for all there was.
+    // The slot was merged away: a receiver would mistake its empty state for the source's data.
     if (slot.state.own.mergeTarget?.hasAll) return;
     const key = keyOf(slot, member);
-    // Asked again in another term of this leader before it was told of the last try: that word is still to come.
+    // A repeated request, from a later term of this leader, is answered by the report that is still to come.
     if (this.closed || this.asked.has(key)) return;
     const wanted = { slot, member };
     this.asked.set(key, wanted);
@@ -78,7 +78,7 @@ export class OutgoingSnapshots<R> {
   }
 
   needed(slot: Slot<R>): LogNeed {
-    // Whoever comes to a split by the log has both halves at once. A snapshot from behind it brings one, and the other may have few copies yet.
+    // Keep the log before a split: a member that replays it gets both halves. A later snapshot brings only one, and the other may have few copies.
     let after = this.parts.isToBeSplit(slot.descriptor.groupId) ? 0 : Number.POSITIVE_INFINITY;
     for (const { slot: own, sender } of this.underWay.values()) {
       if (own === slot && sender.index !== undefined) after = Math.min(after, sender.index);
@@ -151,7 +151,7 @@ export class OutgoingSnapshots<R> {
     try {
       const installed = await sender.run();
       this.underWay.delete(transferId);
-      // A place is free there again: of several senders, each with one let in and one refused, all would rest.
+      // The receiver has room again. Without this, senders that each had one transfer accepted and one refused would all wait.
       if (!sender.busy) this.busy.delete(nodeOf(wanted.member));
       this.figures.sentBytes += sender.bytes;
       if (installed) this.delivered(wanted, sender.index!);
@@ -159,7 +159,7 @@ export class OutgoingSnapshots<R> {
       else this.failed(wanted, sender.why);
     } catch (why) {
       this.underWay.delete(transferId);
-      // An engine that can't be read.
+      // The engine could not be read: damage shuts this replica, any other error stops the process.
       if (!isDamage(why)) return this.parts.fatal(why);
       this.parts.damaged(wanted.slot, why.message);
       this.failed(wanted, why.message);

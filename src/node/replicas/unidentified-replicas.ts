@@ -1,11 +1,11 @@
 /**
- * Replicas whose descriptor is no longer in the binlog, or may not be: nobody can say which groups they belonged to. So each of the groups
- * that this node could have belonged to, and that no other replica accounts for, is taken for theirs.
+ * Handles replicas whose descriptor is lost from the binlog, or may be, so that their groups are unknown. Each group that this node could have
+ * belonged to, and that no other replica accounts for, is assumed to be one of theirs.
  *
- * The topology on the disk names all such groups, because a descriptor follows its topology to the disk. For each of them a descriptor and a
- * tombstone are written, in one batch, before the unidentified ones get theirs: from then on the member is past, and is never created here
- * again; the placement manager hears that it is desired and gone, and puts another in its place. A member that was desired and never created
- * is renewed in vain, which costs nothing.
+ * The topology on disk names all such groups, because a topology is saved before any descriptor that it causes. For each of them a descriptor and
+ * a tombstone are written in one batch, before the unidentified replicas get their tombstones. From then on the member is retired and never
+ * created here again; the placement manager learns that it is desired but gone, and replaces it. A member that was desired but never created is
+ * replaced needlessly, which does no harm.
  */
 import { encodeDescriptor, memberOf, nodeOf, type ReplicaDescriptor } from '../../slot/model/descriptor.js';
 import type { Binlog, BinlogRecord } from '../../storage/binlog/binlog.js';
@@ -32,7 +32,7 @@ export class UnidentifiedReplicas {
     this.reasons.set(replicaId, why);
   }
 
-  /** There may have been replicas that left no trace at all. */
+  /** Notes that replicas may have been lost without any trace. */
   suspect(why: string): void {
     this.suspicion ??= why;
   }
@@ -84,7 +84,7 @@ export class UnidentifiedReplicas {
   }
 }
 
-/** Their files may still be found: a tombstone would make that vain. */
+/** Throws if a presumed replica is its slot's only copy: its files may still be restored, and a tombstone would make that useless. */
 function refuseLastCopies(
   presumed: readonly ReplicaDescriptor[],
   view: TopologyView,

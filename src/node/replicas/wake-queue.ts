@@ -24,7 +24,7 @@ export class WakeQueue {
 
   tell(slots: Iterable<NodeSlot>, nodeId: number, event: Event): void {
     for (const slot of slots) {
-      // Most nodes of a large cluster have no member of a slot: it doesn't wake when it is told of them.
+      // In a large cluster most slots have no member on that node. The event doesn't wake them, so they need no queue.
       if (!slot.status.asleep || !slot.hasMemberOn(nodeId)) tellOne(slot, nodeId, event);
       else this.enqueue(slot, nodeId, event);
     }

@@ -1,18 +1,18 @@
 /**
- * Hands rows from slot to slot when the entry is applied that splits one or merges two: each replica by itself, without a word to others, and
- * without touching a row.
+ * Moves rows between slots when a split or merge entry is applied. Each replica does so locally, without messages and without copying a row.
  *
  * **Split:**
- *   1. One synced batch of the engine: the slot's checkpoint at the split, two new states whose rows stay where they lay, and the pointers to
- *      both. After a crash before it the log says the same again.
- *   2. The slot's memory follows, and it goes on.
- *   3. The new slot's replica here, which was born empty and without a vote, gets its state as it would get a snapshot: its log begins behind the
- *      split. Until that is in the binlog the pointer says that its state was born; after a crash the next start goes on from there.
+ * 1. One synced engine batch writes the slot's checkpoint at the split, two new states that refer to the rows where they lie, and the pointers
+ *    to both. After a crash before this, the log replays the split.
+ * 2. The slot switches to its new state and goes on.
+ * 3. The new slot's local replica, created empty and without a vote, gets its state like a snapshot: its log begins after the split. Until the
+ *    binlog records that, the pointer marks the state as made by a split, so that a start after a crash can finish this step.
  *
- * Where the new slot has no member on this node, or one that knows more already, because the node was away, its half is garbage here.
+ * If the new slot has no member on this node, or one that is already ahead because the node was away, its half becomes garbage here.
  *
- * **Merge:** the replica here of the slot that goes must have left, too (own-records.ts, MERGE_TARGET): from then on nothing changes it. One synced batch has the slot's
- * checkpoint, a state that has the rows of both, and an empty one for the slot that goes, which stays so until the table has no such slot any more.
+ * **Merge:** the source's local replica must also have applied its `leave` step (own-records.ts, MERGE_TARGET), after which it never changes. One
+ * synced batch writes the target's checkpoint, a state with the rows of both, and an empty state that the source keeps until the topology drops
+ * it.
  */
 import { u32 } from '../../bytes.js';
 import type { Checkpointer } from '../../slot/checkpoint/checkpoint.js';
@@ -42,7 +42,7 @@ export interface HandoverParts {
   readonly checkpointer: Checkpointer;
 }
 
-/** `newReplica`: of the new slot, on this node. False: not now. */
+/** Carries out a split on this node. `newReplica`: the new slot's local replica. False: not possible yet; try again. */
 export function handOver(
   { engine, checkpointer }: HandoverParts,
   slot: NodeSlot,
@@ -51,7 +51,7 @@ export function handOver(
   return checkpointer.exclusive(async () => {
     const { newSlot, interval } = slot.state.own;
     if (newSlot === undefined || interval === undefined) return true;
-    // Nothing comes between: whoever puts a snapshot in place waits for his turn, too.
+    // No snapshot can be installed after this check: an installation takes the checkpointer's lock too.
     const isNew = newReplica?.stored === undefined && newReplica?.status.commitIndex === 0;
     const taker = isNew ? newReplica : undefined;
     const parts = partsOf(engine, slot);
@@ -81,14 +81,14 @@ export function handOver(
     );
     if (taker === undefined) return true;
     await give(engine, taker, { stateId: given.stateId, meta: metas.given });
-    // Its first leader would else go by its own wall clock, and keys would die early.
+    // Otherwise the new slot's first leader would use its own wall clock, and keys could expire early.
     const { sharedMs } = slot.clock;
     if (sharedMs !== undefined) taker.clock.told(sharedMs, true);
     return true;
   });
 }
 
-/** Its term may move on while it waits for its turn. Where the node stops meanwhile, the next start does it. */
+/** Installs the state in the new replica, again if its term changes meanwhile. If the node stops first, the next start finishes it. */
 async function give(engine: PartedEngine, taker: NodeSlot, { stateId, meta }: StoredState): Promise<void> {
   const resident = await loadResident(engine, stateId);
   for (;;) {
@@ -99,7 +99,7 @@ async function give(engine: PartedEngine, taker: NodeSlot, { stateId, meta }: St
   }
 }
 
-/** `source`: the replica on this node of the slot that goes, which has left. False: not now. */
+/** Carries out a merge on this node. `source`: the source's local replica, which has applied `leave`. False: not possible yet; try again. */
 export function takeIn(
   { engine, checkpointer }: HandoverParts,
   slot: NodeSlot,
@@ -135,7 +135,7 @@ export function takeIn(
       await loadResident(engine, whole.stateId),
       await loadResident(engine, empty.stateId),
     ];
-    // In this order: a request that the emptied slot sends on finds its keys here.
+    // Target first: a request that the emptied source refuses must find its keys in the target.
     slot.reshaping.done({ stateId: whole.stateId, meta: joined }, residents);
     source.reshaping.done(empty, emptyResident);
     return true;
@@ -154,7 +154,7 @@ function metasAfter(meta: StateMeta, { keys, members }: NewSlot): Metas {
   };
 }
 
-/** Those that lie under a state's own id. */
+/** Writes of the rows that lie under a state's own id: its metadata, and the internal records that `isIts` selects. */
 function ownRows(
   { state: { internal } }: NodeSlot,
   stateId: number,
@@ -168,14 +168,14 @@ function ownRows(
   ];
 }
 
-/** Its id stays in others' parts at most. */
+/** Deletes the old state's own rows. Its data rows stay, as parts of the new states. */
 function withoutOwnRows(slot: NodeSlot, meta: StateMeta): readonly EngineWrite[] {
   const { stateId } = slot.state;
   const rows = ownRows(slot, stateId, meta, () => true);
   return [...rows.map(({ key }) => gone(key)), gone(nodeKey('parts', stateId))];
 }
 
-/** What every slot of a table remembers alike; and no life of a key that goes may have its number given again. */
+/** The internal records that both halves of a split get: functions, scripts, and the bound that keeps generation numbers from being reused. */
 function isOfBoth(name: string): boolean {
   return name === 'functions' || name.startsWith('script/') || name === LIVES;
 }
@@ -184,7 +184,7 @@ function partsOf(engine: PartedEngine, { state }: NodeSlot): readonly Part[] {
   return engine.partsOf(state.stateId, state.order.whole);
 }
 
-/** In order. The slot's interval is that of both already. */
+/** The parts of both slots, in key order. The target's interval already covers both. */
 function together(engine: PartedEngine, slot: NodeSlot, source: NodeSlot): readonly Part[] {
   const [whole, its] = [slot, source].map(({ state }) => state.own.all!) as [Interval, Interval];
   const own = partsOf(engine, slot);

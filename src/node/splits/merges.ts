@@ -1,15 +1,15 @@
 /**
- * Merges two neighbouring slots of a table (cluster/topology.ts, Merge), where this node leads both. Who leads only the source hands it over to the
- * node that leads the other.
+ * Merges two neighbouring slots of a table (cluster/topology.ts, Merge), on the node that leads both. A node that leads only the source hands
+ * that leadership to the target's leader.
  *
- *   1. No unit gets its first lock in either any more, and those that have one end.
- *   2. Writes to both wait until all that is logged is applied. Then the slot that stays says in its log which group it expects: from now on the
- *      members of both stay who they are, for a replica that has no source beside it could not take anything in.
- *   3. The source leaves: its log says which group is to have its keys. Nothing changes it after that, and who asks for its keys waits.
- *   4. The log of the slot that stays says that it takes them in. Each replica does so with the source's replica on its node
- *      (reshaped-replicas.ts), and who waited is sent on.
+ * 1. Both slots make new units wait, and the units that hold locks finish.
+ * 2. Writes to both wait until all logged entries are applied. Then the target logs which source it expects. From now on the members of both
+ *    are frozen: a target replica without a source replica on its node could not merge.
+ * 3. The source logs `leave`, naming the target. It never changes after that, and requests for its keys wait.
+ * 4. The target logs the merge. Each replica carries it out with the source's replica on its node (reshaped-replicas.ts), and the waiting
+ *    requests are rerouted.
  *
- * What keeps it from going on is let be, and it is gone on with some time, by whoever leads then.
+ * If a step can't be taken in time, the attempt ends; the node that leads later resumes from what the logs say.
  */
 import { nodeOf } from '../../slot/model/descriptor.js';
 import { keptUnits } from '../../slot/model/kept-units.js';
@@ -20,7 +20,7 @@ import type { NodeSlot } from '../world/node-slot.js';
 import { HELD_MS_MAX, LOCKS_MS_MAX, WRITE_MS_MAX } from './splits.js';
 import type { WhileLeading } from './while-leading.js';
 
-/** Tells which members are up. */
+/** The clock and the limit by which members count as alive. */
 export interface AliveClock {
   monotonicMs(): number;
   /** A member whose newest answered heartbeat is older does not count as alive. */
@@ -33,8 +33,8 @@ export function isMerged({ state }: NodeSlot, source: NodeSlot): boolean {
 }
 
 /**
- * Their members live on the same nodes, all of them are up, and none is far behind: clients would else wait in vain. Once it has begun nobody waits
- * for members that are away.
+ * Whether a merge may begin: both groups' voters are on the same nodes, and all members are up and caught up, or clients would wait in vain. A
+ * merge that has begun goes on without absent members.
  */
 export function canMerge(slot: NodeSlot, source: NodeSlot, clock: AliveClock): boolean {
   if (slot.state.own.expectedSource !== undefined) return true;
@@ -43,7 +43,7 @@ export function canMerge(slot: NodeSlot, source: NodeSlot, clock: AliveClock): b
 
 function haveCaughtUp(slot: NodeSlot, { aliveMs, monotonicMs }: AliveClock): boolean {
   const { lastIndex } = slot.status;
-  // Asleep, no member answers.
+  // The members of an idle group send no replies, and would count as down.
   slot.wakeGroup();
   return slot.raft.peers.every((peer) => hasCaughtUp(peer, { lastIndex, aliveMs, nowMs: monotonicMs() }));
 }
@@ -75,7 +75,7 @@ export async function merge(
     const { groupId } = source.descriptor;
     // Clients of both wait from here on.
     for (const { reshaping } of both) reshaping.hold();
-    // What an earlier leader has logged of it comes first: it may have been the whole.
+    // First apply what an earlier leader has logged: it may have completed the merge.
     if (!(await leading.until(isAtRest, HELD_MS_MAX)) || isMerged(slot, source)) return;
     const mayBegin = (): boolean => isAtRest() && isEverywhere() && canMerge(slot, source, clock);
     if (own.expectedSource === undefined) {
@@ -85,7 +85,7 @@ export async function merge(
     }
     if (its.mergeTarget === undefined) {
       if (!(await leading.until(isAtRest, HELD_MS_MAX))) return;
-      // Whoever led the source meanwhile had not heard that it is expected. They must come together again first.
+      // The source's members were changed by a leader that didn't know of the merge. Cancel it until both groups are on the same nodes again.
       if (!areTogether(slot, source))
         return void slot.reshaping.propose({ kind: 'expectMerge', groupId: undefined });
       const target = { groupId: slot.descriptor.groupId, hasAll: false };
@@ -103,17 +103,17 @@ export async function merge(
   }
 }
 
-/** Units that have ended, and are remembered here for others' sake, would be forgotten. */
+/** Whether the slot keeps no committed unit whose effects other slots still lack: a merge would lose that record. */
 function hasNoUnits({ state }: NodeSlot): boolean {
   return keptUnits(state.internal).length === 0;
 }
 
 function mergeOf(slot: NodeSlot, source: NodeSlot): Step {
-  // Its keys must not live longer, or die earlier, than they would have there.
+  // The source's keys must expire neither later nor earlier than they would have there.
   slot.clock.observe(source.clock.lastStampMs);
   const [own, its] = [slot.state.own, source.state.own];
   const { index } = source.appliedTo;
-  // No number that the source has given is given again.
+  // Generation numbers that the source has used must not be reused.
   const livesBefore = Math.max(own.livesBefore, its.livesBefore + index - slot.appliedTo.index);
   const { groupId } = source.descriptor;
   return { kind: 'merge', interval: joined(own.all!, its.all!), groupId, livesBefore };

@@ -1,6 +1,6 @@
 /**
- * What a split or a merge of a slot means for the replicas of this node: the new slot's replica is created beside that of the slot; the keys of a merge's
- * source are taken in, and its emptied replica goes when the table has no such slot any more.
+ * The effects of splits and merges on this node's replicas. A split creates the new slot's replica beside the old one. A merge moves the source's
+ * keys to the target; the emptied replica is removed when the topology drops its slot.
  */
 import type { Cut } from '../../cluster/topology.js';
 import { type Env, pause } from '../../env.js';
@@ -19,22 +19,25 @@ import { isSplit } from './splits.js';
 export interface ReshapedReplicas {
   readonly all: Iterable<NodeSlot>;
   get(groupId: number): NodeSlot | undefined;
-  /** Nor was it ever here, nor is another member of its group. */
+  /** Whether the member may be created: it was never here, and no other member of its group is here now. */
   mayCreate(groupId: number, memberId: MemberId): boolean;
   create(descriptor: ReplicaDescriptor): Promise<void>;
   shut(slot: NodeSlot, why: string): void;
-  /** In its turn among all that creates replicas or destroys them. */
+  /** Runs `work` in the queue of all work that creates or destroys replicas. */
   next(work: () => Promise<void>): Promise<void>;
 }
 
-/** Between two attempts at what must be done soon. */
+/** Pause between two attempts at a split, a merge, or the new slot's first election. */
 const AGAIN_MS = 20;
 const LEAD_ATTEMPTS = 50;
-/** The source's replica is here, and has left or is about to: else it was away, and can't learn any more how its log ended. */
+/**
+ * How long a merge waits for the source's local replica to apply `leave`. After that the replica is taken to have missed the end of its log for
+ * good, and the target's replica is shut as damaged.
+ */
 const GUEST_MS_MAX = 10_000;
 
 export class Reshapes {
-  /** Asked while the node's replicas are being opened again: what they wait for may be one of those. */
+  /** Slots that asked for a split or merge during startup. They wait, because the replica that they need may not be open yet. */
   private early: NodeSlot[] | undefined = [];
   private isClosed = false;
 
@@ -43,20 +46,20 @@ export class Reshapes {
     private readonly replicas: ReshapedReplicas,
   ) {}
 
-  /** All replicas that were here are here again. */
+  /** To be called when all stored replicas are open again. */
   start(): void {
     const early = this.early ?? [];
     this.early = undefined;
     for (const slot of early) this.reshape(slot);
   }
 
-  /** Nothing more is begun. What is under way ends, or the next start goes on with it. */
+  /** Starts no more work. Work under way ends, or the next start resumes it. */
   close(): void {
     this.isClosed = true;
     for (const { installs } of this.replicas.all) installs.close();
   }
 
-  /** The slot waits for it. */
+  /** Carries out the split or merge that the slot has applied. The slot waits until that is done. */
   readonly reshape = (slot: NodeSlot): void => {
     if (this.early !== undefined) return void this.early.push(slot);
     const { mergeSource } = slot.state.own;
@@ -72,10 +75,10 @@ export class Reshapes {
     if (slot.isLeader && newReplica !== undefined) this.leadSoon(newReplica);
   }
 
-  /** Born here, where no member of the group is yet, and none was. */
+  /** The new slot's local replica, created if necessary and allowed; undefined if the new group has none on this node. */
   private async newReplicaOf({ descriptor }: NodeSlot, newSlot: NewSlot): Promise<NodeSlot | undefined> {
     const { groupId, members } = newSlot;
-    // The node's own number may not be known yet: a start goes on with what a crash has left.
+    // Take the node id from the descriptor: when a start resumes a split, the node's own may not be known yet.
     const nodeId = nodeOf(descriptor.memberId);
     const memberId = members.find((member) => nodeOf(member) === nodeId);
     if (memberId === undefined) return undefined;
@@ -101,8 +104,9 @@ export class Reshapes {
   }
 
   /**
-   * Whoever led the whole leads both at first, and nobody else: until its own replica has parted with the keys it may answer reads of them by its lease.
-   * A slot by range it then hands on: keys that only grow would stay with one node for ever.
+   * Makes this node, which led the old slot, the new slot's first leader. No other node may be: until the old replica here has given up the keys,
+   * it may still answer reads of them under its lease. In a table by range the leadership then moves on, or ascending keys would always stay on
+   * one node.
    */
   private leadSoon(newReplica: NodeSlot, attempts = LEAD_ATTEMPTS): void {
     const { env } = this.parts;
@@ -127,7 +131,7 @@ export class Reshapes {
     }
   }
 
-  /** The table has no such slot any more, and nobody here still waits for what it has. */
+  /** Whether a merged-away replica can be removed: the topology has dropped its slot, and no local replica still needs its rows. */
   isLeftover({ descriptor, state }: NodeSlot, view: TopologyView): boolean {
     const { groupId } = descriptor;
     if (!view.isGone(groupId)) return false;
@@ -141,14 +145,14 @@ export class Reshapes {
   }
 }
 
-/** The node of the next of its members, in a ring. */
+/** The next node after this one, in a ring by node id, that has a voter of the slot. */
 export function nextNodeOf({ descriptor, status }: NodeSlot): number | undefined {
   const own = nodeOf(descriptor.memberId);
   const nodeIds = status.configuration.voters.map(nodeOf).filter((nodeId) => nodeId !== own);
   return nodeIds.sort((a, b) => ringDistance(own, a) - ringDistance(own, b))[0];
 }
 
-/** The log of a replica that a split has created, where a crash came before its state was in the binlog. */
+/** Starts the log of a replica created by a split, if a crash came before the binlog recorded its state. */
 export async function begunLog(
   binlog: Pick<Binlog, 'append'>,
   recovered: RecoveredReplica,

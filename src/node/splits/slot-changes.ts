@@ -1,7 +1,7 @@
 /**
- * Works towards the slots that a table is to have (cluster/topology.ts, Cut and Merge), where this node leads those concerned: splits.ts, merges.ts.
+ * Starts the splits and merges that the topology asks for (cluster/topology.ts, Cut and Merge), in slots that this node leads: splits.ts, merges.ts.
  *
- * Nothing is remembered of one that was broken off: it is begun anew some time later, here or by another leader.
+ * An aborted attempt leaves nothing in memory: this node or another leader tries again later.
  */
 import type { Cut, Merge } from '../../cluster/topology.js';
 import type { Timer } from '../../env.js';
@@ -15,12 +15,12 @@ import { WhileLeading } from './while-leading.js';
 export interface SlotChangesParts extends SplitParts {
   readonly replicas: { readonly all: Iterable<NodeSlot>; get(groupId: number): NodeSlot | undefined };
   topology(): Pick<TopologyView, 'cutOf' | 'mergeOf'>;
-  /** As in Memberships. */
+  /** How recently a member must have answered to count as alive. */
   readonly aliveMs: number;
 }
 
 const LOOK_MS = 200;
-/** After one that was broken off, so many times as long as it took: clients may have waited for it. */
+/** After an aborted attempt, the slot rests this many times as long as it took: clients may have been held meanwhile. */
 const REST_SHARE = 10;
 const REST_MS_MAX = 3000;
 
@@ -79,7 +79,7 @@ export class SlotChanges {
     }
   }
 
-  /** It expects a source that has left this node since. Another one may lead both, and let go of it. */
+  /** The slot expects a source that has no replica here any more. Hands the leadership on: another node may lead both, and cancel the merge. */
   private lookElsewhere(slot: NodeSlot, { guestId }: Merge): void {
     if (slot.state.own.expectedSource !== guestId || !this.mayBegin(slot)) return;
     this.rest(slot, REST_MS_MAX);

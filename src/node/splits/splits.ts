@@ -1,12 +1,13 @@
 /**
- * Splits a slot that this node leads and that is to be split (cluster/topology.ts, Cut).
+ * Splits a slot that this node leads, as the topology asks (cluster/topology.ts, Cut).
  *
- *   1. Survey: how many keys go, while the slot goes on. Large values whose pages lie on the other side of the cut get pages of their own.
- *   2. No unit gets its first lock here any more, and those that have one end.
- *   3. Writes wait, in no entry yet, until all that is logged is applied; then the split is logged. On each replica it is handed over what goes
- *      (handovers.ts), and who waited is asked to look again where its keys are.
+ * 1. A survey counts the keys that will move, while the slot goes on serving. Large values whose pages lie on the other side of the cut get
+ *    their pages copied.
+ * 2. The slot makes new units wait, and the units that hold locks finish.
+ * 3. Writes wait, not yet logged, until all logged entries are applied; then the split is logged. Each replica hands the rows over
+ *    (handovers.ts), and the waiting requests are rerouted.
  *
- * Nothing is remembered: where it can't go on, or the leader dies, everything is let go, and the next look begins anew (slot-changes.ts).
+ * If a step can't be taken in time or the leader dies, everything is released, and a later attempt starts over (slot-changes.ts).
  */
 import type { Cut } from '../../cluster/topology.js';
 import { type Env, pause } from '../../env.js';
@@ -27,9 +28,9 @@ export interface SplitParts {
   readonly checkpointer: Checkpointer;
 }
 
-/** Where units go on for longer, the attempt ends, and another follows (slot-changes.ts). */
+/** How long to wait for units to release their locks. Then the attempt ends, and another follows (slot-changes.ts). */
 export const LOCKS_MS_MAX = 2000;
-/** Clients wait meanwhile. */
+/** Limit on each wait for the log to be applied, during which clients' writes are held. */
 export const HELD_MS_MAX = 1000;
 const HOMED_AT_ONCE = 16;
 export const WRITE_MS_MAX = 30_000;
@@ -65,7 +66,7 @@ export async function split(
   }
 }
 
-/** It begins on what the engine holds, right when that is the state: from then on it hears of each change. */
+/** Surveys the slot's keys. It starts at a checkpoint, when the engine equals the state, and follows every later change. */
 async function surveyOf(
   { env, engine, checkpointer }: SplitParts,
   slot: NodeSlot,

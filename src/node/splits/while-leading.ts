@@ -1,8 +1,8 @@
-/** How the leader's side of a split or a merge waits for what others do: as long as this node leads the slots concerned, and no longer than it may. */
+/** Waits for the steps of a split or merge: for a limited time, and only while this node leads the slots in the same terms. */
 import { type Env, pause } from '../../env.js';
 import type { NodeSlot } from '../world/node-slot.js';
 
-/** Between two looks. */
+/** Interval between two checks of the condition. */
 const LOOK_MS = 5;
 
 export class WhileLeading {
@@ -22,7 +22,7 @@ export class WhileLeading {
     );
   }
 
-  /** False: it didn't come to pass in time, or others lead. */
+  /** Waits until `isSo` holds. False: the time ran out, the leadership was lost, or the node stops. */
   async until(isSo: () => boolean, mostMs: number): Promise<boolean> {
     const untilMs = this.env.monotonicMs() + mostMs;
     while (this.holds && !isSo()) {

@@ -242,12 +242,12 @@ const NODE_HEARTBEAT_MS = 300;
 /** An election takes a few round trips and two syncs; on a loaded machine that is tens of milliseconds. */
 const CAMPAIGN_STAGGER_MS = 150;
 
-/** What is dirty is in memory beside the pool, so a small pool keeps it small, too. */
+/** The limit on dirty data. It takes memory in addition to the pool, so a small pool lowers it. */
 export function dirtyBytesBound(config: Pick<NodeConfig, 'dirtyBytesMax' | 'poolBytes'>): number {
   return Math.min(config.dirtyBytesMax, config.poolBytes / 2);
 }
 
-/** A small pool is short of memory, and what followers ask for is in the file as well. */
+/** The limit on log entries in memory. A small pool lowers it: followers can also be served from the binlog. */
 export function logMemoryBytesBound(config: Pick<NodeConfig, 'logMemoryBytesMax' | 'poolBytes'>): number {
   return Math.min(config.logMemoryBytesMax, Math.max(4 * MIB, config.poolBytes / 64));
 }
@@ -317,7 +317,7 @@ function raftSettingsOf(config: NodeConfig): NodeSettings['slot']['raft'] {
     uncommittedBytesMax: config.uncommittedBytesMax,
     memoryBytesMax: logMemoryBytesBound(config),
     reads: config.reads,
-    // On the grid of the heartbeats, which tell of it for nothing.
+    // The heartbeat interval, since heartbeats carry the commit index at no extra cost.
     commitNoticeMs: config.heartbeatMs,
     sendEveryMs: config.asyncSendMs,
     spareSendMs: config.spareSendMs,

@@ -3,9 +3,9 @@
  * older copy of this node's are refused.
  *
  * `identity.json` says which cluster and node the folder belongs to, under which name, and in which format it is written.
- * `boot.json` numbers the starts: raised durably before this process sends anything to anyone. Whoever has seen a later start of this
- * node, or another one of the same number, knows that votes and acknowledgements are forgotten here. The placement manager keeps
- * the number, and all nodes have it with the topology.
+ * `boot.json` numbers the starts: raised durably before this process sends anything to anyone. If a peer or PM has seen a later start of this
+ * node, or a different one with the same number, this folder has lost votes and acknowledgements. The placement manager keeps the number, and all
+ * nodes have it with the topology.
  */
 import { join } from 'node:path';
 import type { Boot } from '../../cluster/topology.js';

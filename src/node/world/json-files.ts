@@ -26,7 +26,7 @@ export function writeJson(files: Files, path: string, value: object): Promise<vo
   return files.writeWhole(path, Buffer.from(`${textOf(value)}\n`));
 }
 
-/** What lies deeper has one line: of ten thousand slots as many lines are written at each change of the topology, and not ten times as many. */
+/** Values at this depth are written on one line, so that a topology of ten thousand slots has that many lines and not ten times as many. */
 const DEPTH_IN_LINES = 4;
 
 /** JSON for people. */

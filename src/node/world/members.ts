@@ -1,6 +1,4 @@
-/**
- * A group's members as this node knows them: whom the newest topology desires, and what the local replica's log says. Pure.
- */
+/** A group's members as this node knows them: those that the newest topology desires, and those in the local replica's configuration. Pure. */
 
 import { latestAtEachAddress } from '../../cluster/addresses.js';
 import { desiredMembers, desiredNodeIds } from '../../cluster/group-members.js';
@@ -14,12 +12,12 @@ export function desiredOf(group: GroupInfo): readonly MemberId[] {
   return desiredMembers(group).map(({ nodeId, incarnation }) => memberOf(nodeId, incarnation));
 }
 
-/** A desired replica that a node has, or is to have as an initial voter. A newcomer is not held before it is there. */
+/** Whether the node has a desired replica of the group, or is to have one as an initial voter. A member added later counts only once it exists. */
 export function isHeld(group: GroupInfo, nodeId: number, slot: NodeSlot | undefined): boolean {
   return desiredOf(group).includes(slot?.descriptor.memberId ?? memberOf(nodeId, 0));
 }
 
-/** Nodes that have the group, or are about to: whoever may know its leader. Sorted. */
+/** The nodes that have a replica of the group or are about to, and so may know its leader. Sorted. */
 export function nodesOf(
   group: GroupInfo | undefined,
   configuration: Configuration | undefined,
@@ -30,7 +28,7 @@ export function nodesOf(
   return [...nodes].sort((a, b) => a - b);
 }
 
-/** Whom a node dials, and where. */
+/** The peers that a node connects to, with their addresses. */
 export function peersOf(nodes: readonly NodeInfo[], self: number): readonly PeerAddress[] {
   return latestAtEachAddress(nodes)
     .filter(({ nodeId }) => nodeId !== self)

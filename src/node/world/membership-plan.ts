@@ -1,17 +1,17 @@
 /**
  * From the members that a group has to those that are desired: the leader's next step. Pure.
  *
- *   1. An undesired leader hands over to a desired voter that has all, if there is one: the log then goes on without a gap.
+ *   1. An undesired leader hands over to a desired voter that has caught up, if there is one: the log then goes on without a gap.
  *   2. Desired members that are missing become learners; learners that are not desired go.
  *   3. When every learner has caught up, one change makes voters of them and removes the undesired: joint if more than one voter
  *      changes, and the core leaves the joint configuration by itself.
  *
- * Invariants: one change at a time; none is proposed unless a majority of the voters that it ends with lives and has caught up,
+ * Invariants: one change at a time; none is proposed unless a majority of the voters that it ends with is alive and has caught up,
  * so that the change itself can't be what stops the group. Every step follows from what is there and what is desired, so a new
  * leader goes on where another one stopped.
  *
  * A node holds one replica of a group. Where a desired member's node still votes as an earlier incarnation, that one goes first,
- * one node at a time, then the newcomer is called: the group is one living voter short meanwhile, never more.
+ * one node at a time, then the new member is added: the group is one living voter short meanwhile, never more.
  */
 import type { Configuration, MemberId } from '../../raft/message.js';
 import type { PeerProgress } from '../../raft/progress.js';
@@ -26,7 +26,7 @@ export interface GroupProgress {
   readonly lastIndex: number;
   /** Leadership is being handed over. */
   readonly transferring: boolean;
-  /** False when handing over was tried in vain: then an undesired leader removes itself, and the core hands over after that. */
+  /** False after handovers have failed: an undesired leader then removes itself, and Raft hands over after that. */
   readonly mayHandOver: boolean;
   readonly peers: readonly PeerProgress[];
   readonly nowMs: number;
@@ -41,7 +41,7 @@ export type MembershipStep =
   | { readonly kind: 'handOver'; readonly to: MemberId }
   | { readonly kind: 'change'; readonly change: ConfigurationChange };
 
-/** A member that is so few entries behind has caught up: what is missing is on its way. */
+/** A member at most this many entries behind counts as caught up. */
 export const LAG_ENTRIES_MAX = 1000;
 
 export function planMembers(group: GroupProgress): MembershipStep {
@@ -54,7 +54,7 @@ export function planMembers(group: GroupProgress): MembershipStep {
   return learnersFirst(group) ?? changeVoters(group);
 }
 
-/** These voters and nobody else. */
+/** Whether the configuration has exactly the desired voters, no learners, and is not joint. */
 export function isAsDesired(configuration: Configuration, desired: readonly MemberId[]): boolean {
   const { voters, votersOutgoing, learners } = configuration;
   if (votersOutgoing.length > 0 || learners.length > 0 || voters.length !== desired.length) return false;
@@ -95,7 +95,7 @@ function changeVoters(group: GroupProgress): MembershipStep {
   return waiting(`of the voters to be, ${missing} are away or far behind`, true);
 }
 
-/** The undesired voters. While nodes must get rid of an earlier incarnation: one of those, and who is of no use anyway. */
+/** The undesired voters to remove now. If some block a desired member of the same node: only one of those, and any that have not caught up. */
 function leaving(
   { configuration: { voters }, desired, self }: GroupProgress,
   hasAll: ReadonlySet<MemberId>,
@@ -108,7 +108,7 @@ function leaving(
   return undesired.filter((member) => member === first || !hasAll.has(member));
 }
 
-/** It has answered lately, and what it lacks of the log is on its way. */
+/** Whether the peer has answered recently, is being sent entries, and is not far behind. */
 export function hasCaughtUp(
   { state, match, ackedSentAtMs }: PeerProgress,
   { lastIndex, nowMs, aliveMs }: Pick<GroupProgress, 'lastIndex' | 'nowMs' | 'aliveMs'>,

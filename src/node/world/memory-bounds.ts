@@ -19,8 +19,8 @@ const WRITE_BUFFER_BYTES_MIN = 16 * MIB;
 const WRITE_BUFFER_BYTES_MAX = 48 * MIB;
 
 /**
- * Size of the engine's memory table. LevelDB compacts what reads had to look past, however little it is: where much is read at random all that
- * such a table became soon lies with the rest of the data, of which every part is written anew. So much is written, for each table.
+ * Size of the engine's memtable. LevelDB compacts a table that reads often have to skip, however small it is. Under many random reads each
+ * flushed memtable is thus soon merged with the rest of the data, which is all rewritten: a larger memtable makes that rarer.
  */
 export function writeBufferBytes(poolBytes: number): number {
   return Math.max(WRITE_BUFFER_BYTES_MIN, Math.min(Math.floor(poolBytes / 4), WRITE_BUFFER_BYTES_MAX));
@@ -28,7 +28,7 @@ export function writeBufferBytes(poolBytes: number): number {
 
 const SMALL_FILES_BYTES = 16 * MIB;
 
-/** What an engine that is opened may write: two full memory tables, and some small files. */
+/** Disk space that opening the engine may need: two full memtables, and some small files. */
 export function openingBytes(poolBytes: number): number {
   return 2 * writeBufferBytes(poolBytes) + SMALL_FILES_BYTES;
 }
@@ -37,8 +37,8 @@ export function openingBytes(poolBytes: number): number {
 const HEAP_REST_BYTES = 512 * MIB;
 
 /**
- * Records and pages lie in V8's heap, all but the large ones, and V8 ends a process whose heap is full. How many bytes this
- * limit is too small for the pool; 0: it isn't.
+ * The bytes that V8's heap limit lacks for the pool; 0 if it is enough. All but large records and pages lie in the heap, and V8 ends a process
+ * whose heap is full.
  */
 export function heapBytesLacking(
   config: Pick<NodeConfig, 'dirtyBytesMax' | 'poolBytes'>,

@@ -1,6 +1,6 @@
 /**
- * What follows when a slot says that it doesn't have the keys that it was asked for: it was split or merged, as was to be (cluster/topology.ts),
- * and PM has not told yet; or who asked went by an older topology, and there is nothing new in it.
+ * Updates this node's topology when a slot refuses keys as moved. Either a planned split or merge (cluster/topology.ts) has happened that PM has
+ * not published yet, and the node applies it to its own view; or the request was routed by an older topology, and nothing changes.
  */
 import { desiredMembers } from '../../cluster/group-members.js';
 import type { TableInfo } from '../../cluster/topology.js';
@@ -8,14 +8,14 @@ import { intervalOfGroup, withNewSlot, withoutSource } from '../../slot/model/la
 import { isSame } from '../../slot/model/position.js';
 import { TopologyView } from './topology.js';
 
-/** `asked`: the table as who asked knew it. */
+/** `asked`: the table as it was known when the request was routed. */
 export function viewAfterMove(view: TopologyView, groupId: number, asked: TableInfo): TopologyView {
   const place = view.place(groupId);
   if (place === undefined) return view;
   const { group, table } = place;
   if (!isSame(intervalOfGroup(table, groupId), intervalOfGroup(asked, groupId))) return view;
   const cut = view.cutOf(groupId);
-  // The slot that stays has more keys than were asked for: commands over whole slots are sent back by it, too.
+  // Match the merge's target too: it refuses commands on whole slots once it has more keys than they were meant for.
   const merge = table.merges?.find((one) => one.guestId === groupId || one.groupId === groupId);
   if (cut !== undefined) return viewWith(view, withNewSlot(table, cut, desiredMembers(group)));
   return merge === undefined ? view : viewWith(view, withoutSource(table, merge));

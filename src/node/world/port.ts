@@ -1,2 +1,2 @@
-/** The two RESP ports of a node: any node takes any key, or each answers for its own, as Redis Cluster's clients expect. */
+/** A node's two RESP ports. On `plain` it serves any key; on `cluster` only its own, as Redis Cluster clients expect. */
 export type Port = 'plain' | 'cluster';

@@ -1,4 +1,4 @@
-/** The world that a node lives in, and who watches it. */
+/** The interfaces between a node and its environment, and to its observers. */
 import type { PlacementClient } from '../../cluster/topology.js';
 import type { Env } from '../../env.js';
 import type { PeerTransport } from '../../rpc/transport.js';
@@ -9,28 +9,28 @@ import type { Identity } from './data-folder.js';
 import type { NodeSlot } from './node-slot.js';
 import type { TracesWorld } from './traces.js';
 
-/** The node's world: the five seams, and where broken invariants go. */
+/** A node's environment: the five seams that the simulator replaces, and the handler of fatal errors. */
 export interface NodeWorld {
   readonly env: Env;
   readonly files: Files;
   /** What operators call the node. */
   readonly name?: string;
   openEngine(): Promise<Engine>;
-  /** The engine is damaged: puts it aside and opens a fresh one. */
+  /** Puts a damaged engine aside, and opens an empty one. */
   renewEngine?(): Promise<Engine>;
-  /** Streams to and from the peers, as this identity. Called once. */
+  /** Opens the streams to and from the peers, under this identity. Called once. */
   connectPeers(identity: Identity): Promise<PeerTransport>;
-  /** The conversation with PM; `registrationKey` is on disk. */
+  /** Creates the client of PM. `registrationKey` is already on disk. */
   placement(registrationKey: string, identity: Identity | undefined): PlacementClient;
-  /** Where spans of requests go; without it none is followed. */
+  /** Where spans of requests go; without it nothing is traced. */
   readonly traces?: TracesWorld | undefined;
-  /** How many times longer its work takes than the processor needs for it (slowness.ts); without it once. */
+  /** The factor by which lack of processor time slows the node's work (slowness.ts); 1 by default. */
   slowness?(): number;
-  /** Must not return to a working node: the process stops. */
+  /** Stops the process. The node must not go on working after this call. */
   fatal(why: unknown): void;
 }
 
-/** What someone watching from outside is told; the simulator's oracles and the metrics listen here. */
+/** Callbacks for observers of a node, such as the simulator's checks. */
 export interface NodeObserver {
   entryApplied?(slot: NodeSlot, entry: BinlogEntry): void;
   statusChanged?(slot: NodeSlot): void;
