@@ -247,10 +247,13 @@ export class Slot<R> {
   /** Handles all that Raft has ready, applies and answers. Records to be saved, and the actions that wait for them, go into `batch`. */
   collect(batch: SaveBatch): void {
     this.serving.askReadIndex();
-    for (let ready = this.raft.ready(); ready !== undefined; ready = this.raft.ready())
+    let owesAck = false;
+    for (let ready = this.raft.ready(); ready !== undefined; ready = this.raft.ready()) {
       this.handle(ready, batch);
+      owesAck ||= this.isAcknowledging(ready);
+    }
     this.ahead?.look();
-    if (!this.ahead?.isGoingBack) this.applier.turn();
+    if (!owesAck && !this.ahead?.isGoingBack) this.applier.turn();
     this.ahead?.decide();
     this.reshaping.turn();
     this.installs.turn(batch.records, batch.afterSave);
@@ -380,7 +383,17 @@ export class Slot<R> {
     const last = ready.entries.at(-1);
     if (last !== undefined) this.raft.saved(last.index, last.term);
     for (const message of ready.messagesAfterSave) this.parts.send(this, message);
-    this.wake();
+    // The acknowledgement leaves at the end of this turn of the event loop.
+    if (this.isAcknowledging(ready)) this.parts.wakeLast(this);
+    else this.wake();
+  }
+
+  /**
+   * Whether this replica is a follower with new entries to save. It then acknowledges them first and applies afterwards: the leader's clients wait
+   * for the acknowledgement, and the news that the previous entry is committed comes in the same message.
+   */
+  private isAcknowledging({ entries }: Ready): boolean {
+    return entries.length > 0 && !this.isLeader;
   }
 
   private roleChanged(status: RaftStatus): void {
