@@ -76,6 +76,16 @@ test('what is sent behind a command that waits is done after it, and a client th
   assert.equal(await pusher.exists('behind'), 0);
 });
 
+test('CLIENT UNBLOCK finds a client that uses tracking', async () => {
+  const [one, other] = [connect(2), connect(2)];
+  const id = await one.client('ID');
+  await one.call('CLIENT', 'TRACKING', 'ON');
+  const popped = one.blpop('tracked', 0);
+  await blocked(2, 1);
+  assert.equal(await other.client('UNBLOCK', id), 1);
+  assert.equal(await popped, null);
+});
+
 test('CLIENT UNBLOCK, sorted sets, moves within a slot and beyond it', async () => {
   const [one, other] = [connect(2), connect(2)];
   const id = await one.client('ID');

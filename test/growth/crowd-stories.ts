@@ -54,6 +54,17 @@ export const CROWD_STORIES: readonly Story[] = [
     },
   },
   {
+    name: 'one client joins and leaves many channels, one at a time',
+    async tell(cluster, n) {
+      const listener = cluster.connect(2);
+      for (const command of ['subscribe', 'unsubscribe']) {
+        listener.send(numbers(n).map((i) => [command, `room${i}`]));
+        await listener.hear(n);
+      }
+      listener.close();
+    },
+  },
+  {
     name: 'one client listens to many patterns',
     async tell(cluster, n) {
       const listener = cluster.connect(2);

@@ -32,6 +32,19 @@ test('a client is told once of each key that it read', async () => {
   assert.equal(await client.send('PING'), '+PONG');
 });
 
+test('what a client has read is forgotten with it, though the keys never change', async () => {
+  const world = new SessionWorld(table(0, 'default', 16));
+  const { copies } = world.host.channels;
+  const [leaving, staying] = [await tracking(world), await tracking(world)];
+  await leaving.send('GET a', 'GET b', 'GET c');
+  await staying.send('GET a');
+  changed(world, 'c');
+  await leaving.send('CLIENT TRACKING OFF');
+  assert.deepEqual([copies.keyCount, copies.itemCount], [1, 1]);
+  changed(world, 'a');
+  assert.equal(await staying.send('PING'), `${drop('a')}|+PONG`);
+});
+
 test('the keys of a script count as read; with BCAST nothing does', async () => {
   const world = new SessionWorld(table(0, 'default', 16));
   const client = await tracking(world);

@@ -25,8 +25,8 @@ export class Copies {
   /** Pairs of a connection and a key that it has read. */
   itemCount = 0;
   private readonly holders = new Map<string, Set<CopyHolder>>();
-  /** All tracking connections. The value is true if a connection tracks the keys that it reads, false for BCAST. */
-  private readonly all = new Map<CopyHolder, boolean>();
+  /** All tracking connections, each with the keys under which it stands in `holders`. */
+  private readonly all = new Map<CopyHolder, Set<string>>();
 
   constructor(private readonly settings: CopiesSettings) {}
 
@@ -38,17 +38,26 @@ export class Copies {
     return this.holders.size;
   }
 
-  join(holder: CopyHolder, ofWhatItReads: boolean): void {
-    this.all.set(holder, ofWhatItReads);
+  join(holder: CopyHolder): void {
+    if (!this.all.has(holder)) this.all.set(holder, new Set());
   }
 
-  /** Removes a connection. The keys that it read are skipped when they change. */
+  /** Forgets a connection and what it has read: a key that never changes would else keep every connection that ever read it in memory. */
   leave(holder: CopyHolder): void {
+    for (const name of this.all.get(holder) ?? []) {
+      const holders = this.holders.get(name)!;
+      holders.delete(holder);
+      if (holders.size === 0) this.holders.delete(name);
+      this.itemCount--;
+    }
     this.all.delete(holder);
   }
 
   reading(holder: CopyHolder, names: readonly string[]): void {
+    const own = this.all.get(holder);
+    if (own === undefined) return;
     for (const name of names) {
+      own.add(name);
       const known = this.holders.get(name) ?? new Set();
       if (known.size === 0) this.holders.set(name, known);
       this.itemCount += known.has(holder) ? 0 : 1;
@@ -72,7 +81,7 @@ export class Copies {
       if (holders === undefined) continue;
       this.itemCount -= holders.size;
       for (const holder of holders) {
-        if (!this.all.get(holder)) continue;
+        this.all.get(holder)!.delete(name);
         const own = namesByHolder.get(holder);
         if (own === undefined) namesByHolder.set(holder, [name]);
         else own.push(name);
@@ -85,6 +94,7 @@ export class Copies {
   allChanged(): void {
     this.holders.clear();
     this.itemCount = 0;
+    for (const names of this.all.values()) names.clear();
     for (const holder of this.all.keys()) holder.dropCopies(undefined, '');
   }
 }

@@ -98,8 +98,10 @@ export class Listener implements ChannelsView, Subscriber {
   }
 
   unsubscribe(kind: ChannelKind, names: readonly Buffer[]): Reply {
-    const all = [...this.topics].filter((topic) => isOfKind(topic, kind));
-    const topics = names.length === 0 ? all : names.map((name) => topicOf(kind, name));
+    const topics =
+      names.length === 0
+        ? [...this.topics].filter((topic) => isOfKind(topic, kind))
+        : names.map((name) => topicOf(kind, name));
     if (topics.length === 0) return this.confirmation('unsubscribe', kind, NULL);
     const left = new Set(topics.filter((topic) => this.topics.has(topic)));
     const answers = topics.map((topic) => {

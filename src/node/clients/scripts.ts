@@ -30,10 +30,13 @@ const COPIES_MAX = 8;
 
 /** Scripts that ScriptRoads remembers; when it is full, it is cleared. */
 const ROADS_MAX = 4096;
+/** The name of an EVAL is its text. */
+const ROAD_NAMES_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Remembers whether a script needs only the slot of its declared keys (`narrow`) or several (`wide`), by text, digest or function name. */
 class ScriptRoads {
   private readonly roads = new Map<string, 'narrow' | 'wide'>();
+  private namesBytes = 0;
 
   get(name: string): 'narrow' | 'wide' | undefined {
     return this.roads.get(name);
@@ -41,8 +44,13 @@ class ScriptRoads {
 
   /** A script stays `wide`: with other arguments one slot may do, but running it over several costs little more. */
   set(name: string, road: 'narrow' | 'wide'): void {
-    if (this.roads.size >= ROADS_MAX) this.roads.clear();
-    if (this.roads.get(name) !== 'wide') this.roads.set(name, road);
+    if (this.roads.size >= ROADS_MAX || this.namesBytes > ROAD_NAMES_BYTES_MAX) {
+      this.roads.clear();
+      this.namesBytes = 0;
+    }
+    const known = this.roads.get(name);
+    if (known === undefined) this.namesBytes += name.length;
+    if (known !== 'wide') this.roads.set(name, road);
   }
 }
 

@@ -53,7 +53,7 @@ export class Tracking implements TrackingView, CopyHolder, Subscriber {
     const fresh = isEverything ? [Buffer.alloc(0)] : options.prefixes;
     const prefixes = [...known, ...fresh];
     this.state = { ...options, prefixes, isNextExcepted: false, isRedirectBroken: false };
-    channels.copies.join(this, !isBroadcast);
+    channels.copies.join(this);
     return nowOrLater((done) => {
       if (isBroadcast)
         return channels.subscribe(

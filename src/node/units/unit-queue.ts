@@ -22,7 +22,7 @@ const TOGETHER_MAX = 64;
 export class UnitQueue<One extends QueuedUnit> {
   private readonly running = new LockTable<readonly One[]>();
   private readonly waiting = new LockTable<One>();
-  private line: readonly One[] = [];
+  private line: One[] = [];
 
   constructor(
     /** Resolves when their keys are free again. */
@@ -31,7 +31,7 @@ export class UnitQueue<One extends QueuedUnit> {
 
   add(one: One): void {
     if (this.mayStart(one) && !isInTheWay(this.waiting, one)) return this.start([one]);
-    this.line = [...this.line, one];
+    this.line.push(one);
     this.waiting.set(one, flat(one.locks));
   }
 

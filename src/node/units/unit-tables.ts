@@ -54,6 +54,7 @@ export class UnitTables {
   /** Drops all cached rows, after the unit has released its locks. */
   forget(): void {
     for (const rows of this.rows.values()) rows.forget();
+    this.seenBytes = 0;
   }
 
   /** The keys that were read without a lock since the last call. */

@@ -10,6 +10,7 @@ import { askUnit } from '../../routing/ask.js';
 import { askSlot } from '../../routing/ask-slot.js';
 import type { UnblockedBy } from '../../routing/blocked-calls.js';
 import type { RouteOutcome, RouterSession } from '../../routing/router.js';
+import { nameOfReader } from '../../routing/session-name.js';
 import { type Asking, denialOf } from '../permission.js';
 import type { SessionHost } from '../session-host.js';
 import type { Client, SlotRequests } from '../slot-requests.js';
@@ -121,15 +122,15 @@ export class BlockedClient {
   }
 
   /** Unblocks a client of this node. Resolves to whether it was blocked, in a table that this connection may use. */
-  unblock(clientId: number, by: UnblockedBy): Promise<boolean> {
+  async unblock(clientId: number, by: UnblockedBy): Promise<boolean> {
     const { host, current } = this.place;
     const mine = new Set(current.neighbours.map(({ tableId }) => tableId));
     const session = `${host.incarnation}:${clientId}`;
-    return host.router.forwarder.blocked.unblock(
-      session,
-      by,
-      (tableId) => current.isOperator || mine.has(tableId),
-    );
+    const mayUse = (tableId: number): boolean => current.isOperator || mine.has(tableId);
+    // A session has the second name once it has used client tracking.
+    const names = [session, nameOfReader(host.router.nodeId, session)];
+    const ended = names.map((name) => host.router.forwarder.blocked.unblock(name, by, mayUse));
+    return (await Promise.all(ended)).includes(true);
   }
 
   private refusalOf(request: Request): Reply | undefined {
