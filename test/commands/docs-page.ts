@@ -72,8 +72,9 @@ const DIFFERENCES = `## What differs from Redis
 - **Scripts and functions** have a [page of their own](scripts.md).
 - **Of Redis 8 and Valkey 9** there are \`SET ... IFEQ|IFNE|IFDEQ|IFDNE\`, \`DELIFEQ\`, \`DELEX\`, \`DIGEST\`, \`MSETEX\`, \`INCREX\`,
   \`XDELEX\`, \`XACKDEL\`, \`HOTKEYS\` and \`CLUSTER SLOT-STATS\`; and fields of hashes expire (\`HEXPIRE\` and its relatives).
-- **Search** (\`FT.*\`) and **time series** (\`TS.*\`) are not there: object mappers such as redis-om save and fetch, and hear
-  \`unknown command\` when they search.
+- **Search** (\`FT.*\`) and **time series** (\`TS.*\`) are not there: redis-om, for Node and for Python, saves, fetches, updates and
+  deletes objects, but its \`search\`, \`find\` and index migrations get \`unknown command\`. \`MODULE LIST\` is empty; \`COMMAND INFO\` tells
+  that documents and filters are there.
 - **Filters and sketches** are those of Redis 8, down to their bits. A filter takes at most 2 GiB, a sketch or a top-k list 64 MiB, a t-digest's
   compression is at most 16,384; what would be larger is refused before it is made. \`DUMP\` gives filters of up to 128 MiB;
   \`SCANDUMP\` and \`LOADCHUNK\` copy any. Settings such as \`bf-error-rate\` have Redis' defaults and can't be changed. Reading a
@@ -90,7 +91,8 @@ const DIFFERENCES = `## What differs from Redis
 - **JSON documents** (\`JSON.*\`, as Redis 8 has them) keep their members in the order in which they came, also after others were deleted. A document
   has at most 127 levels and 512 MB, a string in it 64 MiB. What would be deeper isn't put in place: \`JSON.SET\`, \`MSET\` and \`MERGE\`
   answer null, other commands an error. \`JSON.STRLEN\` counts bytes. Patterns (\`=~\`) are those of RE2. \`JSON.ARRPOP ... FORMAT\` answers in
-  RESP2, too.
+  RESP2, too. Paths are those of Redis 8.10, with arithmetic, functions and projections, nested at most 64 deep. \`JSON.SET ... FPHA\` rounds
+  arrays that hold nothing but fractions; their type isn't kept, so what is appended later isn't rounded.
 - **Commands that wait** (\`BLPOP\`, \`XREAD BLOCK\` and their kin) take keys of any slots. Where several
   streams lie in several slots, the answer is that of the first slot that has something. \`CLIENT UNBLOCK\` reaches the clients of the node that it is
   sent to. What else is promised to who waits: [consistency](consistency.md#clients-that-wait).

@@ -68,6 +68,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'json.mset': ['JSON.MSET a $ 1 b $ 2'],
   'json.numincrby': ['JSON.NUMINCRBY a $ 1'],
   'json.nummultby': ['JSON.NUMMULTBY a $ 2'],
+  'json.numpowby': ['JSON.NUMPOWBY a $ 2'],
   'json.set': ['JSON.SET a $ 1'],
   'json.strappend': ['JSON.STRAPPEND a $ "x"'],
   keys: ['KEYS *'],

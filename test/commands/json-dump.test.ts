@@ -67,6 +67,7 @@ test('CBOR is read, with arrays of numbers that are alike', () => {
   assert.equal(restored(4, cbor('9f fb 4004000000000000 f9 3e00 ff')), '[2.5,1.5]');
   assert.equal(restored(4, cbor('d8 45 44 0100 ff00')), '[1,255]');
   assert.equal(restored(4, cbor('d8 55 44 cdcccc3d')), '[0.1]');
+  assert.equal(restored(4, cbor('d8 54 42 cd34')), '[0.3]');
   assert.equal(restored(4, cbor('1b ffffffffffffffff')), '18446744073709551615');
   for (const broken of ['82 01', '9b ffffffffffffffff', '41 00', '01 01', 'd8 45 41 00', 'a1 01 01', '']) {
     assert.equal(restored(4, cbor(broken)), '-ERR Bad data format', broken);

@@ -205,9 +205,11 @@ export const documentStories: readonly DocumentStory[] = [
       json.get k $["0"] => "[8]"
       json.get k $[0] => "[]"
       json.objlen k => 8
-      json.set k .-a 1 => !
-      json.set k .9 1 => !
-      json.set k .a· 1 => !`,
+      json.set none .-a 1 => ! at the root
+      json.set none .9 1 => ! at the root
+      json.set k .-a 1 => "OK"
+      json.set k .9 1 => "OK"
+      json.set k .a·b 1 => !`,
   },
   {
     title: 'filters',

@@ -10,7 +10,19 @@ type Make = (dice: DocumentDice) => Line;
 const KEYS = ['j:0', 'j:0', 'j:0', 'j:1', '{j:0}2'];
 const NAMES = ['a', 'b', 'long', 'list', 'ü', '0'];
 const NUMBERS = ['0', '7', '-3', '2.5', '1e3', '9007199254740993'];
-const FILTERS = ['?(@.a>1)', '?(@=="b")', '?(@.list)', '?(!@.a&&@!=7)', '?(@=~"^x+$")'];
+const FILTERS = [
+  ...['?(@.a>1)', '?(@=="b")', '?(@.list)', '?(!@.a&&@!=7)', '?(@=~"^x+$")'],
+  ...[
+    '?length(@) % 2 == 1',
+    '?@ in $.list',
+    '?@.* > 2',
+    '?@ anyof [7,null]',
+    '?@ empty false',
+    '?@.keys() subsetof $~',
+  ],
+];
+/** What makes a projection of a path. */
+const ENDINGS = ['~', '.length()', '.sum()', '.last()', '.append($.a)', ' * 2.5'];
 
 class DocumentDice {
   constructor(private readonly random: Random) {}
@@ -86,6 +98,9 @@ const MAKES: readonly Make[] = [
   (dice) => ['json.arrpop', dice.key(), dice.path(), String(dice.below(5) - 2)],
   (dice) => ['json.arrtrim', dice.key(), dice.path(), String(dice.below(3)), String(dice.below(9) - 2)],
   (dice) => ['json.numincrby', dice.key(), dice.path(), dice.pick(NUMBERS)],
+  (dice) => ['json.numpowby', dice.key(), dice.path(), dice.pick(NUMBERS)],
+  (dice) => ['json.get', dice.key(), `$${dice.step()}${dice.pick(ENDINGS)}`],
+  (dice) => ['json.set', dice.key(), dice.path(), '[0.123456,2049.5]', 'fpha', dice.pick(['fp16', 'bf16'])],
   (dice) => ['json.nummultby', dice.key(), dice.path(), dice.pick(NUMBERS)],
   (dice) => ['json.strappend', dice.key(), dice.path(), JSON.stringify('x'.repeat(dice.below(300)))],
   (dice) => ['json.toggle', dice.key(), dice.path()],

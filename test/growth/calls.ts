@@ -324,6 +324,7 @@ export const KINDS: Readonly<Record<string, Kind>> = {
     calls: `
       json.get K
       json.get K $..m1
+      json.get K $.l[*].n.stddev() $.o~ $.l.append(1)
       json.get K $.l[?(@.n>M)]
       json.mget K S $.l
       json.set K $.l[M] 1
@@ -349,6 +350,7 @@ export const KINDS: Readonly<Record<string, Kind>> = {
       json.arrtrim K $.l M -1
       json.numincrby K $.l[*].n 1
       json.nummultby K $.l[*].n 2
+      json.numpowby K $.l[*].n 1
       json.toggle K $.l[*]
       json.forget K $.l
       copy K T

@@ -52,7 +52,7 @@ export function isDocument(view: View, key: Buffer): boolean {
   return record !== undefined;
 }
 
-export function missingPath({ text }: Path, otherwise = ''): CommandError {
+export function missingPath({ text }: Pick<Path, 'text'>, otherwise = ''): CommandError {
   const path = quoted(Buffer.from(text));
   return new CommandError(`ERR Path '${path}' does not exist${otherwise && ` or ${otherwise}`}`);
 }

@@ -4,6 +4,7 @@
  * Arrays of numbers that are alike may come as typed arrays (RFC 8746): a tag, and their bytes. They become arrays like others.
  */
 import { MalformedValue } from '../../rdb/input.js';
+import { FLOAT_TYPES, shortest } from './floats.js';
 import { DEPTH_MAX } from './parse.js';
 import { type Json, PlainArray, PlainObject } from './values.js';
 
@@ -23,11 +24,11 @@ const TYPED: ReadonlyMap<number, readonly [width: number, read: ReadNumber]> = n
   [77, [2, (bytes, at) => BigInt(bytes.readInt16LE(at))]],
   [78, [4, (bytes, at) => BigInt(bytes.readInt32LE(at))]],
   [79, [8, (bytes, at) => bytes.readBigInt64LE(at)]],
-  [84, [2, (bytes, at) => halfOf(bytes.readUInt16LE(at))]],
-  [85, [4, (bytes, at) => shortest(bytes.readFloatLE(at))]],
+  [84, [2, (bytes, at) => shortest(halfOf(bytes.readUInt16LE(at)), FLOAT_TYPES.fp16)]],
+  [85, [4, (bytes, at) => shortest(bytes.readFloatLE(at), FLOAT_TYPES.fp32)]],
   [86, [8, (bytes, at) => bytes.readDoubleLE(at)]],
   // The upper half of a float, under a tag that no standard has.
-  [0x10000, [2, (bytes, at) => shortest(floatOfHalf(bytes.readUInt16LE(at)))]],
+  [0x10000, [2, (bytes, at) => shortest(floatOfHalf(bytes.readUInt16LE(at)), FLOAT_TYPES.bf16)]],
 ]);
 
 export function decodeCbor(bytes: Buffer): Json {
@@ -161,15 +162,4 @@ function floatOfHalf(bits: number): number {
   const bytes = Buffer.alloc(4);
   bytes.writeUInt16BE(bits);
   return bytes.readFloatBE();
-}
-
-const FLOAT_DIGITS = 9;
-
-/** The double with the fewest digits that is this float: 0.1 stays 0.1. */
-function shortest(float: number): number {
-  for (let digits = 1; digits < FLOAT_DIGITS; digits++) {
-    const rounded = Number(float.toPrecision(digits));
-    if (Math.fround(rounded) === float) return rounded;
-  }
-  return float;
 }

@@ -11,6 +11,7 @@ import { traits } from '../traits.js';
 import { documentToChange, isDocument, pathArgument } from './answers.js';
 import { type Only, putAt, removeNodes, replaceNode } from './change.js';
 import { type JsonDocument, openToChange, putDocument } from './document.js';
+import { FLOAT_TYPES, type FloatType, narrowArrays } from './floats.js';
 import { mergeAt } from './merge.js';
 import { parseArgument } from './parse.js';
 import { nodesAt } from './path.js';
@@ -42,15 +43,16 @@ const set = {
   ...traits('json', ['write', 'denyoom']),
   keys: UPDATE_KEY,
   validate(args: Args) {
-    onlyOption(args);
+    setOptions(args);
     pathArgument(args, 2);
     checkJson(args[3]!);
   },
   weight: weightOfText,
   write(txn, args) {
     const path = pathArgument(args, 2);
-    const only = onlyOption(args);
+    const { only, floats } = setOptions(args);
     const value = parseArgument(args[3]!);
+    if (floats !== undefined) narrowArrays(value, floats);
     if (!isDocument(txn, args[1]!)) return create(txn, args[1]!, path, value, only === 'xx') ? OK : NULL;
     const document = openToChange(txn, args[1]!);
     const isDone = putAt(document, path, value, only);
@@ -60,19 +62,28 @@ const set = {
   },
 } as const satisfies WriteRow;
 
-function onlyOption(args: Args): Only {
+function setOptions(args: Args): { readonly only: Only; readonly floats: FloatType | undefined } {
   let only: Only;
+  let floats: FloatType | undefined;
   for (let at = 4; at < args.length; at++) {
     const word = args[at]!;
     if (isWord(word, 'format')) {
       const format = args[++at];
       if (format === undefined || !(isWord(format, 'json') || isWord(format, 'string')))
         throw new CommandError('ERR wrong format');
-    } else if (only === undefined && isWord(word, 'nx')) only = 'nx';
+    } else if (isWord(word, 'fpha')) floats = floatTypeArgument(args[++at]);
+    else if (only === undefined && isWord(word, 'nx')) only = 'nx';
     else if (only === undefined && isWord(word, 'xx')) only = 'xx';
     else throw syntaxError();
   }
-  return only;
+  return { only, floats };
+}
+
+function floatTypeArgument(word: Buffer | undefined): FloatType {
+  if (word === undefined) throw new CommandError(wrongArity('json.set'));
+  const type = Object.values(FLOAT_TYPES).find(({ name }) => isWord(word, name));
+  if (type === undefined) throw new CommandError('ERR invalid FPHA type');
+  return type;
 }
 
 function create(txn: Txn, key: Buffer, path: Path, value: Json, isForbidden: boolean): boolean {

@@ -3,8 +3,10 @@
  * lies deeper.
  */
 import type { JsonDocument } from './document.js';
+import { evaluate, type Scope } from './expression.js';
 import { holds } from './filter.js';
-import type { Path, Selector, Step } from './path-syntax.js';
+import { valuesOf } from './functions.js';
+import type { Path, Projection, Selector, Step } from './path-syntax.js';
 import { isArray, isContainer, isObject, type Json } from './values.js';
 
 /** A value, and where it stands. */
@@ -20,7 +22,26 @@ export interface Node {
 export type Ground = Pick<JsonDocument, 'root' | 'load'>;
 
 export function nodesAt(document: Ground, { steps }: Pick<Path, 'steps'>): readonly Node[] {
-  return follow(document, { value: document.root, parent: undefined, at: '' }, steps);
+  return follow(document, rootOf(document), steps);
+}
+
+/** The values that a projection computes. */
+export function projected(document: Ground, { expression }: Projection): readonly Json[] {
+  const values = valuesOf(evaluate(expression, scopeAt(document, rootOf(document))));
+  // A double may overflow on the way, and JSON has no word for the result.
+  return values.filter((value) => typeof value !== 'number' || Number.isFinite(value));
+}
+
+function rootOf({ root }: Ground): Node {
+  return { value: root, parent: undefined, at: '' };
+}
+
+function scopeAt(document: Ground, current: Node): Scope {
+  return {
+    find: ({ isFromRoot, steps }) =>
+      follow(document, isFromRoot ? rootOf(document) : current, steps).map(({ value }) => value),
+    load: (values) => document.load(values),
+  };
 }
 
 export function follow(document: Ground, from: Node, steps: readonly Step[]): readonly Node[] {
@@ -68,12 +89,7 @@ function selected(document: Ground, parent: Node, selector: Selector): Iterable<
     case 'filter': {
       const children = [...childrenOfNode(parent)];
       document.load(children.map((child) => child.value));
-      return children.filter((child) =>
-        holds(selector.condition, ({ isFromRoot, steps }) => {
-          const found = isFromRoot ? nodesAt(document, { steps }) : follow(document, child, steps);
-          return found.map((node) => node.value);
-        }),
-      );
+      return children.filter((child) => holds(selector.condition, scopeAt(document, child)));
     }
   }
 }

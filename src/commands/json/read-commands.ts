@@ -10,6 +10,7 @@ import { keyAt, keys, keysBetween, READ_KEY } from '../key-specs.js';
 import { helpReply } from '../text.js';
 import { traits } from '../traits.js';
 import {
+  DOCUMENT,
   documentAt,
   isDocument,
   missingPath,
@@ -20,8 +21,8 @@ import {
 } from './answers.js';
 import { type JsonDocument, openDocument } from './document.js';
 import { textOf } from './parse.js';
-import { nodesAt } from './path.js';
-import { type Path, parsePath } from './path-syntax.js';
+import { nodesAt, projected } from './path.js';
+import { type Path, type Projection, parsePath, parseProjection } from './path-syntax.js';
 import { doubleText, jsonText, NO_SPACING, type Spacing } from './text.js';
 import { isArray, isContainer, isObject, type Json, PlainArray, PlainObject, typeOfValue } from './values.js';
 
@@ -29,10 +30,13 @@ export type Format = 'string' | 'expand' | 'expand1';
 export const WRONG_FORMAT = 'ERR wrong reply format';
 export const NOT_IN_RESP2 = error('ERR FORMAT argument is not supported on RESP2');
 
+/** Commands that answer values take projections, too. */
+type Asked = Path | Projection;
+
 interface GetOptions {
   readonly spacing: Spacing;
   readonly format: Format;
-  readonly paths: readonly Path[];
+  readonly paths: readonly Asked[];
 }
 
 function getOptions(args: Args): GetOptions {
@@ -53,7 +57,7 @@ function getOptions(args: Args): GetOptions {
     if (option === 'format') format = formatArgument(value, 'string');
     else spacing = { ...spacing, [option]: textOf(value) };
   }
-  return { spacing, format, paths: args.slice(at).map((path) => parsePath(textOf(path))) };
+  return { spacing, format, paths: args.slice(at).map((path) => parseProjection(textOf(path))) };
 }
 
 /** `word`: how this command calls plain text. */
@@ -86,30 +90,30 @@ const get = {
 } as const satisfies ReadRow;
 
 /** All that will be read of them is loaded together. */
-function valuesAt(document: JsonDocument, path: Path): readonly Json[] {
-  const values = nodesAt(document, path).map(({ value }) => value);
+function valuesAt(document: JsonDocument, path: Asked): readonly Json[] {
+  const values =
+    'steps' in path ? nodesAt(document, path).map(({ value }) => value) : projected(document, path);
   document.load(values);
   return values;
 }
 
-function firstAt(document: JsonDocument, path: Path): Json {
+/** Whether its first value is answered alone. A projection always gives an array. */
+function meansOne(path: Asked): boolean {
+  return path.isLegacy && 'steps' in path;
+}
+
+function firstAt(document: JsonDocument, path: Asked): Json {
   const [first] = valuesAt(document, path);
   if (first === undefined) throw missingPath(path);
   return first;
 }
 
-function textAt(document: JsonDocument, paths: readonly Path[], spacing: Spacing): string {
-  if (paths.length < 2) {
-    const path = paths[0] ?? parsePath('.');
-    const value = path.isLegacy ? firstAt(document, path) : new PlainArray([...valuesAt(document, path)]);
-    return jsonText(value, spacing);
-  }
+function textAt(document: JsonDocument, paths: readonly Asked[], spacing: Spacing): string {
   const areLegacy = paths.every(({ isLegacy }) => isLegacy);
-  const found = paths.map((path): [string, Json] => [
-    path.text,
-    areLegacy ? firstAt(document, path) : new PlainArray([...valuesAt(document, path)]),
-  ]);
-  return jsonText(new PlainObject(new Map(found)), spacing);
+  const answerTo = (path: Asked): Json =>
+    areLegacy && meansOne(path) ? firstAt(document, path) : new PlainArray([...valuesAt(document, path)]);
+  if (paths.length < 2) return jsonText(answerTo(paths[0] ?? parsePath('.')), spacing);
+  return jsonText(new PlainObject(new Map(paths.map((path) => [path.text, answerTo(path)]))), spacing);
 }
 
 /** As RESP3 has it; `expand1`: arrays and objects as text. */
@@ -156,19 +160,19 @@ const mget = {
 } as const satisfies ReadRow;
 
 /** A path that is none finds nothing, as in Redis. */
-function pathOrNothing(bytes: Buffer): Path | undefined {
+function pathOrNothing(bytes: Buffer): Asked | undefined {
   try {
-    return parsePath(textOf(bytes));
+    return parseProjection(textOf(bytes));
   } catch (thrown) {
     if (thrown instanceof CommandError) return undefined;
     throw thrown;
   }
 }
 
-function valueFrom(view: View, key: Buffer, path: Path): Reply {
+function valueFrom(view: View, key: Buffer, path: Asked): Reply {
   if (view.get(key)?.kind !== 'ReJSON-RL') return NULL;
   const values = valuesAt(openDocument(view, key), path);
-  if (!path.isLegacy) return bulk(jsonText(new PlainArray([...values])));
+  if (!meansOne(path)) return bulk(jsonText(new PlainArray([...values])));
   return values.length === 0 ? NULL : bulk(jsonText(values[0]!));
 }
 
@@ -246,15 +250,20 @@ const resp = {
   name: 'json.resp',
   summary: 'Returns the values at a path as replies of the protocol.',
   complexity: 'O(N) where N is the size of the values.',
+  validate: (args: Args) => void askedOfResp(args),
   read(view, args) {
-    const path = pathArgument(args, 2);
+    const path = askedOfResp(args);
     const document = documentAt(view, args[1]!);
     if (document === undefined) return NULL;
-    return path.isLegacy
+    return meansOne(path)
       ? inWords(firstAt(document, path))
       : array(valuesAt(document, path).map((value) => inWords(value)));
   },
 } as const satisfies ReadRow;
+
+function askedOfResp([, , path]: Args): Asked {
+  return parseProjection(path === undefined ? DOCUMENT : textOf(path));
+}
 
 /** Arrays and objects begin with their bracket, so that they are told from each other in any protocol. */
 function inWords(value: Json): Reply {

@@ -5,7 +5,6 @@
  * which is the same on every machine.
  */
 import { array, bulk, either, integer, NULL } from '../../resp/reply.js';
-import { INT64_MAX, INT64_MIN } from '../arguments.js';
 import { type Args, CommandError, type WriteRow } from '../command.js';
 import { wrongArity } from '../errors.js';
 import { UPDATE_KEY } from '../key-specs.js';
@@ -16,11 +15,10 @@ import { replaceNode } from './change.js';
 import { weightOfText } from './document-commands.js';
 import { parseArgument } from './parse.js';
 import { nodesAt } from './path.js';
+import { power } from './power.js';
 import { numberReply } from './read-commands.js';
 import { scalarText } from './text.js';
-import type { Json } from './values.js';
-
-type Numeric = bigint | number;
+import { isInt64, isNumeric, type Numeric } from './values.js';
 
 interface Arithmetic {
   readonly whole: (one: bigint, other: bigint) => bigint;
@@ -38,18 +36,10 @@ function computed({ whole, fraction }: Arithmetic, one: Numeric, other: Numeric)
   return result;
 }
 
-function isInt64(value: Numeric): value is bigint {
-  return typeof value === 'bigint' && value <= INT64_MAX && value >= INT64_MIN;
-}
-
 function numberArgument(bytes: Buffer): Numeric {
   const value = parseArgument(bytes);
   if (!isNumeric(value)) throw new CommandError('ERR expected a number');
   return value;
-}
-
-function isNumeric(value: Json): value is Numeric {
-  return typeof value === 'number' || typeof value === 'bigint';
 }
 
 function numberRow(name: string, summary: string, arithmetic: Arithmetic): WriteRow {
@@ -99,6 +89,17 @@ const numincrby = numberRow('json.numincrby', "Adds a number to a path's numbers
 const nummultby = numberRow('json.nummultby', "Multiplies a path's numbers by a number.", {
   whole: (one, other) => one * other,
   fraction: (one, other) => one * other,
+});
+
+const numpowby = numberRow('json.numpowby', "Raises a path's numbers to a power.", {
+  whole(base, exponent) {
+    const isSmall = base >= -1n && base <= 1n;
+    // Refused before it is computed: such a power could fill the memory.
+    if (exponent < 0n || exponent >= (isSmall ? 2n ** 32n : 64n))
+      throw new CommandError('ERR numeric overflow');
+    return base ** exponent;
+  },
+  fraction: power,
 });
 
 const strappend = {
@@ -158,4 +159,4 @@ const toggle = {
   },
 } as const satisfies WriteRow;
 
-export const jsonScalarRows = [numincrby, nummultby, strappend, toggle] as const;
+export const jsonScalarRows = [numincrby, nummultby, numpowby, strappend, toggle] as const;

@@ -7,6 +7,7 @@
  * Arrays and objects are read and changed through two interfaces. Small ones are plain (this file); large ones lie in rows of their key
  * (document.ts).
  */
+import { INT64_MAX, INT64_MIN } from '../arguments.js';
 
 export type Json = null | boolean | bigint | number | string | JsonArray | JsonObject;
 
@@ -130,6 +131,16 @@ export function isObject(value: Json | undefined): value is JsonObject {
 
 export function isContainer(value: Json | undefined): value is Container {
   return typeof value === 'object' && value !== null;
+}
+
+export type Numeric = bigint | number;
+
+export function isNumeric(value: unknown): value is Numeric {
+  return typeof value === 'number' || typeof value === 'bigint';
+}
+
+export function isInt64(value: Numeric): value is bigint {
+  return typeof value === 'bigint' && value <= INT64_MAX && value >= INT64_MIN;
 }
 
 export type TypeName = 'null' | 'boolean' | 'integer' | 'number' | 'string' | 'array' | 'object';

@@ -1,15 +1,25 @@
-/**
- * Answers of the commands on JSON documents, as Redis 8 gives them (corpus-documents.ts). Prints how many are right, by command.
- */
-import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { jsonRows } from '../../src/commands/json/json.js';
+/** Runs the corpus of JSON documents (corpus-documents.ts, corpus-expressions.ts), and says of each case whether the answer is Redis 8's. */
 import type { Reply } from '../../src/resp/reply.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { execute } from '../commands/harness.js';
 import { documentStories } from './corpus-documents.js';
+import { expressionStories } from './corpus-expressions.js';
 
-const SHARE_RIGHT_MIN = 0.98;
+export interface Verdict {
+  readonly command: string;
+  /** undefined: the answer is right. */
+  readonly fault: string | undefined;
+}
+
+export function documentVerdicts(): readonly Verdict[] {
+  return [...documentStories, ...expressionStories].flatMap(({ lines }) => {
+    const slot = new FakeSlot(1_700_000_000_000);
+    return casesOf(lines).flatMap((one) => {
+      const fault = faultOf(slot, one);
+      return one.answer === undefined ? [] : [{ command: one.call.split(' ')[0]!, fault }];
+    });
+  });
+}
 
 interface Case {
   readonly isNewest: boolean;
@@ -76,33 +86,3 @@ function faultOf(slot: FakeSlot, { call, answer, isNewest }: Case): string | und
     : got === JSON.stringify(JSON.parse(answer.replaceAll('·', ' ')));
   return isRight ? undefined : `${call}\n  wanted ${answer}\n  got    ${got}`;
 }
-
-test('documents answer as those of Redis 8', (context) => {
-  const counts = new Map(jsonRows.map(({ name }) => [name, { tried: 0, right: 0 }]));
-  const faults: string[] = [];
-  for (const { title, lines } of documentStories) {
-    const slot = new FakeSlot(1_700_000_000_000);
-    for (const one of casesOf(lines)) {
-      const fault = faultOf(slot, one);
-      if (fault !== undefined) faults.push(`${title}: ${fault}`);
-      const count = counts.get(one.call.split(' ')[0]!);
-      if (count === undefined || one.answer === undefined) continue;
-      count.tried++;
-      if (fault === undefined) count.right++;
-    }
-  }
-  const rows = [...counts].sort(([one], [other]) => (one < other ? -1 : 1));
-  const sum = (of: 'tried' | 'right'): number => rows.reduce((total, [, count]) => total + count[of], 0);
-  for (const [name, { tried, right }] of [
-    ...rows,
-    ['all', { tried: sum('tried'), right: sum('right') }],
-  ] as const)
-    context.diagnostic(`${name.padEnd(16)} ${String(right).padStart(4)} of ${String(tried).padStart(4)}`);
-  for (const fault of faults) context.diagnostic(fault);
-  assert.deepEqual(
-    rows.filter(([, { tried }]) => tried === 0).map(([name]) => name),
-    [],
-    'each command is tried',
-  );
-  assert.ok(sum('right') >= SHARE_RIGHT_MIN * sum('tried'), faults.join('\n'));
-});

@@ -1,0 +1,42 @@
+/**
+ * `node dist/test/conformance/modules-table.js [--write]`: how many answers of documents, filters and sketches are those of Redis 8, by command.
+ * With `--write` the table goes into docs/redis-suite.md.
+ */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { packageRoot } from '../../jepsen-style/processes.js';
+import { documentVerdicts, type Verdict } from './answers-documents.js';
+import { filterVerdicts } from './answers-filters.js';
+
+export const PAGE = join(packageRoot(), 'docs', 'redis-suite.md');
+const TABLE = /(?<=<!-- modules -->\n).*(?=<!-- \/modules -->)/s;
+
+export function allVerdicts(): readonly Verdict[] {
+  return [...documentVerdicts(), ...filterVerdicts()];
+}
+
+/** Leaves out commands of other families, such as TYPE, which some cases call. */
+export function tableOf(verdicts: readonly Verdict[]): string {
+  const own = verdicts.filter(({ command }) => command.includes('.'));
+  const row = (name: string, cases: readonly Verdict[]): string =>
+    `| ${name} | ${cases.length} | ${cases.filter(({ fault }) => fault === undefined).length} |\n`;
+  const rows = [...new Set(own.map(({ command }) => command))].sort().map((name) =>
+    row(
+      `\`${name.toUpperCase()}\``,
+      own.filter(({ command }) => command === name),
+    ),
+  );
+  return `| command | cases tried | cases right |\n|---|---|---|\n${rows.join('')}${row('all', own)}`;
+}
+
+if (process.argv[1] === fileURLToPath(import.meta.url)) {
+  const verdicts = allVerdicts();
+  const table = tableOf(verdicts);
+  if (process.argv.includes('--write'))
+    writeFileSync(
+      PAGE,
+      readFileSync(PAGE, 'utf8').replace(TABLE, () => table),
+    );
+  console.log([table, ...verdicts.flatMap(({ fault }) => fault ?? [])].join('\n'));
+}
