@@ -52,6 +52,9 @@ export interface Link {
   readonly log: number;
 }
 
+/** What it takes to find an element's bits in a link. */
+type Shape = Pick<Link, 'bytes' | 'bits' | 'hashes' | 'log'>;
+
 export interface Plan {
   readonly capacity: number;
   readonly error: number;
@@ -80,7 +83,12 @@ function encodeLink(link: Link): Buffer {
 }
 
 function readCount(bytes: Buffer, at: number): number {
-  return bytes.readUInt32LE(at) + bytes.readUInt32LE(at + 4) * 4294967296;
+  return read32(bytes, at) + read32(bytes, at + 4) * 4294967296;
+}
+
+/** Without the checks of `readUInt32LE`, which took a tenth of the time of BF.ADD. `isSoundHead` has checked the length. */
+function read32(bytes: Buffer, at: number): number {
+  return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0;
 }
 
 function writeCount(bytes: Buffer, at: number, value: number): void {
@@ -141,7 +149,7 @@ export class BloomHead {
   }
 
   get count(): number {
-    return this.head.readUInt32LE(8);
+    return read32(this.head, 8);
   }
 
   get options(): number {
@@ -188,6 +196,18 @@ export class BloomHead {
       capacity: readCount(head, at + AT.capacity),
       log: head[at + AT.log]!,
     };
+  }
+
+  shapeAt(i: number): Shape {
+    const { head } = this;
+    const at = startOf(i);
+    const bytes = readCount(head, at + AT.bytes);
+    return { bytes, bits: bytes * BYTE_BITS, hashes: read32(head, at + AT.hashes), log: head[at + AT.log]! };
+  }
+
+  get isFull(): boolean {
+    const at = startOf(this.count - 1);
+    return readCount(this.head, at + AT.size) >= readCount(this.head, at + AT.capacity);
   }
 
   /** One element more in the last link. */
@@ -245,7 +265,7 @@ class PlaceWalk {
   private lost: number | undefined;
 
   constructor(
-    { bits, log }: Link,
+    { bits, log }: Shape,
     private readonly hashes: Hashes,
   ) {
     const { high, low } = hashes.first;
@@ -276,7 +296,7 @@ class PlaceWalk {
 }
 
 /** The bytes of the run that an element's bits in a link lie in. */
-function bytesFor(link: Link, from: number, hashes: Hashes): number[] {
+function bytesFor(link: Shape, from: number, hashes: Hashes): number[] {
   const walk = new PlaceWalk(link, hashes);
   const places: number[] = [];
   for (let left = link.hashes; left > 0; left--, walk.next()) places.push(byteOf(walk, from));
@@ -288,8 +308,7 @@ function byteOf({ place }: PlaceWalk, from: number): number {
 }
 
 /** Whether an element is in a link that begins at `from`. */
-function isIn(link: Link, from: number, bytes: SparseBytes, hashes: Hashes): boolean {
-  if (!bytes.isLoaded) bytes.prefetch(bytesFor(link, from, hashes));
+function isIn(link: Shape, from: number, bytes: SparseBytes, hashes: Hashes): boolean {
   const walk = new PlaceWalk(link, hashes);
   for (let left = link.hashes; left > 0; left--, walk.next())
     if ((bytes.at(byteOf(walk, from)) & (1 << (walk.place & 7))) === 0) return false;
@@ -298,10 +317,12 @@ function isIn(link: Link, from: number, bytes: SparseBytes, hashes: Hashes): boo
 
 /** Begins with the last link, as most elements are there. */
 function isInAny(chain: BloomHead, bytes: SparseBytes, hashes: Hashes): boolean {
+  const { isLoaded } = bytes;
   let from = chain.bytes;
   for (let i = chain.count - 1; i >= 0; i--) {
-    const link = chain.linkAt(i);
+    const link = chain.shapeAt(i);
     from -= link.bytes;
+    if (!isLoaded) bytes.prefetch(bytesFor(link, from, hashes));
     if (isIn(link, from, bytes, hashes)) return true;
   }
   return false;
@@ -317,8 +338,7 @@ export type Added = { readonly chain: BloomHead; readonly isNew: boolean } | 'fu
 export function addTo(chain: BloomHead, bytes: EditableSparseBytes, element: Buffer): Added {
   const hashes = hashesOf(element, chain.hasWideHash);
   if (isInAny(chain, bytes, hashes)) return { chain, isNew: false };
-  const { size, capacity } = chain.linkAt(chain.count - 1);
-  const isFull = size >= capacity;
+  const { isFull } = chain;
   if (isFull && chain.isFixed) return 'full';
   const roomy = isFull ? chain.withOneLinkMore() : chain;
   if (roomy === undefined) return 'too large';
@@ -328,11 +348,14 @@ export function addTo(chain: BloomHead, bytes: EditableSparseBytes, element: Buf
 
 /** In the last link. */
 function setBits(chain: BloomHead, bytes: EditableSparseBytes, hashes: Hashes): void {
-  const link = chain.linkAt(chain.count - 1);
+  const link = chain.shapeAt(chain.count - 1);
   const from = chain.bytes - link.bytes;
   const walk = new PlaceWalk(link, hashes);
   for (let left = link.hashes; left > 0; left--, walk.next()) {
     const at = byteOf(walk, from);
-    bytes.set(at, bytes.at(at) | (1 << (walk.place & 7)));
+    const byte = bytes.at(at);
+    const bit = 1 << (walk.place & 7);
+    // Up to half of the bits are set already, and their pages need not be written.
+    if ((byte & bit) === 0) bytes.set(at, byte | bit);
   }
 }

@@ -55,6 +55,10 @@ function recordAt(host: ReadHost, key: Buffer, kind: ModuleKind): BytesRecord | 
 }
 
 class Reader implements SparseBytes {
+  /** The page that was read last. A byte is mostly read before it is set, and small filters of a chain share a page. */
+  protected lastNumber: PageNumber | undefined;
+  private lastPage = ZEROS;
+
   constructor(
     protected readonly host: PageReader,
     protected readonly record: BytesRecord | undefined,
@@ -84,7 +88,15 @@ class Reader implements SparseBytes {
   at(place: number): number {
     const bytes = this.record?.bytes ?? '';
     if (typeof bytes === 'string') return bytes.charCodeAt(place) | 0;
-    return byteAt(pageAt(this.host, bytes, numberAt(bytes, place)).strings, place % bytes.chunkBytes);
+    return byteAt(this.page(bytes, numberAt(bytes, place)).strings, place % bytes.chunkBytes);
+  }
+
+  protected page(bytes: LongString, number: PageNumber): LeafPage {
+    if (number !== this.lastNumber) {
+      this.lastPage = pageAt(this.host, bytes, number);
+      this.lastNumber = number;
+    }
+    return this.lastPage;
   }
 
   slice(from: number, to: number): Buffer {
@@ -160,6 +172,7 @@ class Editor extends Reader implements EditableSparseBytes {
     const bytes = this.saved(length);
     host.put(key, { kind, head: packed(head), bytes, expireAtMs: record?.expireAtMs });
     this.pieces.clear();
+    this.lastNumber = undefined;
   }
 
   private pieceAt(number: number): ChangedPage {
@@ -175,7 +188,7 @@ class Editor extends Reader implements EditableSparseBytes {
     const bytes = this.record?.bytes ?? '';
     const from = number * this.pieceBytes;
     if (typeof bytes === 'string') return bytes.slice(from, from + this.pieceBytes);
-    return from < bytes.bytes ? pageAt(this.host, bytes, FIRST_SPARSE_PAGE + number) : ZEROS;
+    return from < bytes.bytes ? this.page(bytes, FIRST_SPARSE_PAGE + number) : ZEROS;
   }
 
   private saved(length: number): string | LongString {
