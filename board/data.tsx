@@ -8,9 +8,22 @@ import { send } from './client.js';
 import { Choice, Panel } from './parts.js';
 import { asBytes, bytes, many, shown, whole } from './words.js';
 
-const TYPES = ['', 'string', 'hash', 'list', 'set', 'zset', 'stream'].map(
-  (type) => [type, type || 'any type'] as const,
-);
+/** Their values come as figures, and their sizes in bytes. */
+const SKETCHES = [
+  ['MBbloom--', 'Bloom filter'],
+  ['MBbloomCF', 'cuckoo filter'],
+  ['CMSk-TYPE', 'count-min sketch'],
+  ['TopK-TYPE', 'top-k list'],
+  ['TDIS-TYPE', 't-digest'],
+] as const;
+
+const TYPES = [
+  ...['', 'string', 'hash', 'list', 'set', 'zset', 'stream'].map(
+    (type) => [type, type || 'any type'] as const,
+  ),
+  ['ReJSON-RL', 'JSON document'] as const,
+  ...SKETCHES,
+];
 
 type Keys = KeysPage['keys'];
 
@@ -176,7 +189,8 @@ function Value({ access, name }: { readonly access: DataAccess; readonly name: s
 
 function sizeText({ type, size, ttlMs }: ValuePage): string {
   const expires = ttlMs < 0 ? '' : `, expires in ${whole(ttlMs / 1000)} s`;
-  return `${type}, ${type === 'string' ? bytes(size) : many(size, 'element')}${expires}`;
+  const isInBytes = type === 'string' || SKETCHES.some(([name]) => name === type);
+  return `${type}, ${isInBytes ? bytes(size) : many(size, 'element')}${expires}`;
 }
 
 function Rows({ type, rows }: { readonly type: string; readonly rows: readonly (readonly string[])[] }) {

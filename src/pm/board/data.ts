@@ -19,6 +19,7 @@ const SCANS_MAX = 20;
 const SCAN_COUNT = '500';
 const ELEMENTS = 100;
 const STRING_BYTES = 4096;
+const DOCUMENT_BYTES = 1024 * 1024;
 
 export function keysOf(node: DataNode, request: KeysRequest): Promise<KeysPage> {
   const { pattern, type } = request;
@@ -102,7 +103,45 @@ const READERS: Readonly<Record<string, Reader>> = {
     const rows = entries.map(([id, fields]) => [textOf(id!), ...listOf(fields!).map(textOf)]);
     return { size, rows, cursor: rows.length < ELEMENTS ? '' : rows.at(-1)![0]! };
   },
+  'ReJSON-RL': documentPart,
+  'MBbloom--': figuresBy('BF.INFO'),
+  MBbloomCF: figuresBy('CF.INFO'),
+  'CMSk-TYPE': figuresBy('CMS.INFO'),
+  'TopK-TYPE': figuresBy('TOPK.INFO'),
+  'TDIS-TYPE': figuresBy('TDIGEST.INFO'),
 };
+
+/** A row for each member or element at the top of a document. Of a large document only their types are read: one of them may be all of it. */
+async function documentPart(client: RespClient, key: Buffer, cursor: string): Promise<Part> {
+  const from = placeOf(cursor);
+  const isSmall = Number(await client.ask('JSON.DEBUG', 'MEMORY', key)) <= DOCUMENT_BYTES;
+  const shown = async (path: Buffer): Promise<string> =>
+    isSmall
+      ? textOf(await client.ask('JSON.GET', key, path))
+      : `(${textOf(await client.ask('JSON.TYPE', key, path))})`;
+  const type = textOf(await client.ask('JSON.TYPE', key));
+  if (type !== 'array' && type !== 'object')
+    return { size: 1, rows: [[await shown(bytesOf('.'))]], cursor: '' };
+  const size = Number(await client.ask(type === 'array' ? 'JSON.ARRLEN' : 'JSON.OBJLEN', key));
+  const names =
+    type === 'object'
+      ? listOf(await client.ask('JSON.OBJKEYS', key))
+          .slice(from, from + ELEMENTS)
+          .map(textOf)
+      : Array.from({ length: Math.min(ELEMENTS, size - from) }, (_, at) => from + at);
+  const rows = await Promise.all(
+    names.map(async (name) => [`${name}`, await shown(bytesOf(`[${JSON.stringify(name)}]`))]),
+  );
+  return { size, rows, cursor: nextPlace(from + ELEMENTS, size) };
+}
+
+/** Filters and sketches keep no elements that could be listed, so their figures are shown. */
+function figuresBy(command: string): Reader {
+  return async (client, key) => {
+    const size = Number(await client.ask('MEMORY', 'USAGE', key));
+    return { size, rows: pairsOf(await client.ask(command, key)), cursor: '' };
+  };
+}
 
 /** Runs `look` on a connection that has logged in, if there is a password, and has selected the table. */
 function inTable<T>(
