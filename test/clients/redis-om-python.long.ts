@@ -1,0 +1,23 @@
+/** redis-om for Python does its everyday flow (programs/redis_om_py.py). A long test, because its first run may install a Python. */
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { promisify } from 'node:util';
+import { packageRoot } from '../../jepsen-style/processes.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../cluster/talus-cluster.js';
+import { pythonWithRedisOm } from './python-redis-om.js';
+
+const PROGRAM = join(packageRoot(), 'test', 'clients', 'programs', 'redis_om_py.py');
+
+test('redis-om for Python keeps objects as documents and as hashes', async (context) => {
+  const python = await pythonWithRedisOm();
+  if ('whyMissing' in python) return context.skip(python.whyMissing);
+  const cluster = await TalusCluster.start({ nodes: 2, args: SEVERAL_SLOTS });
+  context.after(() => cluster.stop());
+  const ports = cluster.addresses.map(({ port }) => `${port}`);
+  // The library checks some models against its default address, which must be this cluster, too.
+  const env = { ...process.env, REDIS_OM_URL: `redis://127.0.0.1:${cluster.port}` };
+  const { stdout } = await promisify(execFile)(python.program, [PROGRAM, ...ports], { env });
+  assert.equal(stdout, 'flow\n');
+});
