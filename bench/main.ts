@@ -14,6 +14,7 @@ import { runFailover } from './failover.js';
 import { runIdioms } from './idioms.js';
 import { runIdle } from './idle.js';
 import { runLines } from './lines.js';
+import { runModules } from './modules.js';
 import { runPeers } from './peers.js';
 import { runProfile } from './profile.js';
 import { runQuiet } from './quiet.js';
@@ -41,6 +42,7 @@ const MEASUREMENTS: Readonly<Record<string, readonly [run: Measurement, what: st
     runIdioms,
     'everyday idioms of client libraries beside Redis, one client at a time: --slots 1 --only sort,scan',
   ],
+  modules: [runModules, 'BF.ADD beside SADD, and JSON.SET in a document of 10 MB beside one of 10 KB'],
   lines: [runLines, 'the goals of speed, line by line: --only 1,2'],
   profile: [runProfile, 'where a command spends its time, node by node: --load set50, get200, set50x16'],
   road: [runRoad, 'the files that a command crosses from the socket to its reply: --command "GET key"'],
