@@ -13,9 +13,12 @@ import { type Security, securityOf } from '../rpc/credentials.js';
 import { systemEnv } from '../system-env.js';
 import { ADDRESS } from '../written-by-people.js';
 import { ownCluster } from './machine-folder.js';
+import { startedManagers } from './start-folder.js';
+
+const DEFAULT_PM = '127.0.0.1:9300';
 
 const clientSchema = z.object({
-  pm: z.array(z.string().regex(ADDRESS, 'host:port')).min(1).default(['127.0.0.1:9300']),
+  pm: z.array(z.string().regex(ADDRESS, 'host:port')).min(1).default([DEFAULT_PM]),
   clusterToken: z.string().min(1).optional().meta({ secret: true }),
   tlsCertFile: z.string().optional(),
   tlsKeyFile: z.string().optional(),
@@ -31,7 +34,8 @@ export function addClientOptions(command: Command): Command {
     .option('--tls-ca-file <file>', "PEM certificate of the cluster's authority");
 }
 
-/** Runs `use` with a client for the PM that the options and the environment name, or else for the cluster that this machine belongs to. */
+/** Runs `use` with a client for the PM that the options and the environment name, or else for the cluster that this machine belongs to, or
+ * that of `npm start`. */
 export async function withAdmin<T>(
   options: Readonly<Record<string, unknown>>,
   use: (client: AdminClient, security: Security) => Promise<T>,
@@ -39,7 +43,7 @@ export async function withAdmin<T>(
   const isNamed = Object.keys(clientSchema.shape)
     .flatMap((key) => [key, `${key}File`])
     .some((key) => options[key] !== undefined || process.env[environmentName(key)] !== undefined);
-  const own = isNamed ? {} : await ownCluster();
+  const own = isNamed ? {} : ((await ownCluster()) ?? { pm: startedManagers(DEFAULT_PM) });
   const config = loadConfig(clientSchema, { flags: { ...own, ...options }, env: process.env });
   const security = securityOf(config);
   const client = new AdminClient({ addresses: config.pm, security, env: systemEnv(silentLog) });

@@ -10,27 +10,30 @@ import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { loadConfig } from '../config.js';
-import { portsOf } from '../node/disk/admission.js';
+import { namedPorts } from '../node/start-checks.js';
 import { type NodeConfig, nodeConfigSchema } from '../node/world/config.js';
 import { type PmConfig, pmConfigSchema } from '../pm/config.js';
 import { hostPort, isLoopback } from '../rpc/credentials.js';
+import { ownManagerAddress, reachableHost } from '../rpc/manager-addresses.js';
 import { requireFreePort } from '../rpc/port-check.js';
 import { decodeText } from '../written-by-people.js';
-import { type PlannedFile, planFile, reachableHost, writePrivately } from './settings-file.js';
+import { type PlannedFile, planFile, writePrivately } from './settings-file.js';
 
 /** The settings that the launcher decides. */
 export interface LaunchSettings {
   readonly folder: string;
-  readonly pm: Readonly<Record<string, unknown>>;
+  /** Undefined: the nodes carry PM. */
+  readonly pm: Readonly<Record<string, unknown>> | undefined;
   readonly nodes: readonly (Readonly<Record<string, unknown>> & { readonly name: string })[];
 }
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
 export interface LaunchPlan {
-  readonly pm: PmConfig;
-  /** PM's address for this machine. */
-  readonly pmAddress: string;
+  /** Settings of the first process that runs PM. */
+  readonly pm: PmConfig | NodeConfig;
+  /** Addresses of all such processes, for this machine. */
+  readonly pmAddresses: readonly string[];
   /** The token's file, and one for each process. */
   readonly files: readonly PlannedFile[];
 }
@@ -45,22 +48,54 @@ export async function planLaunch(settings: LaunchSettings, given: Environment): 
   const hasOwnToken = given.TALUS_CLUSTER_TOKEN !== undefined || given.TALUS_CLUSTER_TOKEN_FILE !== undefined;
   const env = hasOwnToken ? given : { ...given, TALUS_CLUSTER_TOKEN: token.trim() };
   const shared = { 'cluster-token-file': tokenPath };
+  const plan = await (settings.pm === undefined ? planCarried : planApart)(settings, shared, env);
+  return isNew ? { ...plan, files: [{ path: tokenPath, text: token }, ...plan.files] } : plan;
+}
 
-  const pmFile = await planFile(join(folder, 'pm-1', 'pm.yaml'), { ...settings.pm, ...shared });
+/** PM is a process of its own. */
+async function planApart(settings: LaunchSettings, shared: object, env: Environment): Promise<LaunchPlan> {
+  const pmFile = await planFile(join(settings.folder, 'pm-1', 'pm.yaml'), { ...settings.pm, ...shared });
   const pm = loadConfig(pmConfigSchema, { file: pmFile.path, text: pmFile.text, env });
-  const pmAddress = hostPort(reachableHost(pm.host), pm.port);
+  const pmAddresses = [hostPort(reachableHost(pm.host), pm.port)];
+  const { files, nodes } = await planNodes(settings, { pm: pmAddresses, ...shared }, env);
+  checkTogether(pmAddresses, nodes);
+  if (pm.bootstrapNodes > nodes.length)
+    throw new Error(
+      `the cluster would wait for ${pm.bootstrapNodes} nodes, and ${nodes.length} are started: unset TALUS_BOOTSTRAP_NODES`,
+    );
+  const claims = [
+    { host: pm.host, port: pm.port, who: 'pm-1', what: 'the gRPC port' },
+    { host: pm.host, port: pm.httpPort ?? pm.port + 1, who: 'pm-1', what: 'the HTTP port' },
+  ];
+  await checkPorts([...claims, ...nodes.flatMap(claimsOf)], env);
+  return { pm, pmAddresses, files: [pmFile, ...files] };
+}
 
-  const nodes: NodeConfig[] = [];
-  const files = [...(isNew ? [{ path: tokenPath, text: token }] : []), pmFile];
-  for (const own of settings.nodes) {
-    const settings = { ...own, pm: [pmAddress], ...shared };
-    const file = await planFile(join(folder, own.name, 'node.yaml'), settings, ON_ONE_MACHINE);
-    files.push(file);
-    nodes.push(loadConfig(nodeConfigSchema, { file: file.path, text: file.text, env }));
-  }
-  checkTogether(pm, pmAddress, nodes);
-  await checkPorts(pm, settings, nodes, env);
-  return { pm, pmAddress, files };
+/** The nodes carry PM, and found the cluster together (node/disk/bootstrap.ts). */
+async function planCarried(settings: LaunchSettings, shared: object, env: Environment): Promise<LaunchPlan> {
+  const carried = { manager: true, bootstrap: true, ...shared };
+  // Each file names the managers of all nodes, whose addresses follow from the other settings.
+  const pmAddresses = (await planNodes(settings, carried, env)).nodes.map(ownManagerAddress);
+  const { files, nodes } = await planNodes(settings, { pm: pmAddresses, ...carried }, env);
+  checkTogether(pmAddresses, nodes);
+  if (!nodes.every(({ bootstrap }) => bootstrap))
+    throw new Error('the nodes would not found a cluster: unset TALUS_BOOTSTRAP');
+  await checkPorts(nodes.flatMap(claimsOf), env);
+  return { pm: nodes[0]!, pmAddresses, files };
+}
+
+async function planNodes(
+  settings: LaunchSettings,
+  shared: object,
+  env: Environment,
+): Promise<{ readonly files: readonly PlannedFile[]; readonly nodes: readonly NodeConfig[] }> {
+  const files = await Promise.all(
+    settings.nodes.map((own) =>
+      planFile(join(settings.folder, own.name, 'node.yaml'), { ...own, ...shared }, ON_ONE_MACHINE),
+    ),
+  );
+  const nodes = files.map(({ path, text }) => loadConfig(nodeConfigSchema, { file: path, text, env }));
+  return { files, nodes };
 }
 
 export async function writePlan({ files }: LaunchPlan): Promise<void> {
@@ -73,16 +108,13 @@ export async function writePlan({ files }: LaunchPlan): Promise<void> {
  */
 const ON_ONE_MACHINE = { 'election-timeout-ms': 2000, 'peer-silence-ms': 3000, 'spare-send-ms': 10 };
 
-function checkTogether(pm: PmConfig, pmAddress: string, nodes: readonly NodeConfig[]): void {
-  const foreign = nodes.flatMap((node) => node.pm).find((address) => !isSame(address, pmAddress));
+function checkTogether(pmAddresses: readonly string[], nodes: readonly NodeConfig[]): void {
+  const isForeign = (address: string): boolean => !pmAddresses.some((own) => isSame(address, own));
+  const foreign = nodes.flatMap((node) => node.pm).find(isForeign);
   if (foreign !== undefined)
     throw new Error(
       `the nodes would join the cluster of the placement manager at ${foreign}, and \`talus start\` runs one of its own at ` +
-        `${pmAddress}: unset TALUS_PM, or run \`talus node\` to add a node to a cluster`,
-    );
-  if (pm.bootstrapNodes > nodes.length)
-    throw new Error(
-      `the cluster would wait for ${pm.bootstrapNodes} nodes, and ${nodes.length} are started: unset TALUS_BOOTSTRAP_NODES`,
+        `${pmAddresses[0]}: unset TALUS_PM, or run \`talus node\` to add a node to a cluster`,
     );
   if (new Set(nodes.map(({ name }) => name)).size < nodes.length)
     throw new Error(`all nodes would be called ${nodes[0]!.name}: unset TALUS_NAME`);
@@ -96,37 +128,33 @@ function isSame(address: string, other: string): boolean {
   return host === otherHost || (isLoopback(host) && isLoopback(otherHost));
 }
 
-const SHARED_PORTS = ['TALUS_CLUSTER_PORT', 'TALUS_PEER_PORT', 'TALUS_HTTP_PORT'] as const;
+const SHARED_PORTS = [
+  'TALUS_CLUSTER_PORT',
+  'TALUS_PEER_PORT',
+  'TALUS_HTTP_PORT',
+  'TALUS_MANAGER_PORT',
+  'TALUS_MANAGER_HTTP_PORT',
+] as const;
+
+/** A port that a process will listen on. */
+interface Claim {
+  readonly host: string;
+  readonly port: number;
+  readonly who: string;
+  readonly what: string;
+}
+
+function claimsOf(node: NodeConfig): readonly Claim[] {
+  const { host, name: who } = node;
+  return Object.entries(namedPorts(node)).map(([what, port]) => ({ host, port, who, what }));
+}
 
 /** Refuses ports that two of the processes, or another program, use: the failure would be hard to understand later. */
-async function checkPorts(
-  pm: PmConfig,
-  settings: LaunchSettings,
-  nodes: readonly NodeConfig[],
-  env: Environment,
-): Promise<void> {
+async function checkPorts(claims: readonly Claim[], env: Environment): Promise<void> {
   const used = new Map<number, string>();
   const variables = SHARED_PORTS.filter((name) => env[name] !== undefined);
   const remedy =
     variables.length === 0 ? 'choose another --port or --pm-port' : `unset ${variables.join(' and ')}`;
-  const claims: {
-    readonly host: string;
-    readonly port: number;
-    readonly who: string;
-    readonly what: string;
-  }[] = [
-    { host: pm.host, port: pm.port, who: 'pm-1', what: 'the gRPC port' },
-    { host: pm.host, port: pm.httpPort ?? pm.port + 1, who: 'pm-1', what: 'the HTTP port' },
-  ];
-  for (const [at, node] of nodes.entries()) {
-    const { host } = node;
-    const who = settings.nodes[at]!.name;
-    const ports = portsOf(node);
-    claims.push({ host, port: ports.resp, who, what: 'the RESP port' });
-    claims.push({ host, port: ports.cluster, who, what: 'the cluster port' });
-    claims.push({ host, port: ports.peer, who, what: 'the peer port' });
-    claims.push({ host, port: ports.http, who, what: 'the HTTP port' });
-  }
   for (const { port, who, what } of claims) {
     const other = used.get(port);
     if (other !== undefined)

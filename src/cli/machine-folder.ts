@@ -16,9 +16,8 @@ import { loadConfig } from '../config.js';
 import { type CertifiedKey, issueCertificate } from '../join/authority.js';
 import type { NodeConfig } from '../node/world/config.js';
 import { TOPOLOGY_FILE } from '../node/world/data-folder.js';
-import { hostPort } from '../rpc/credentials.js';
-import { managerAddresses } from '../rpc/manager-addresses.js';
-import { reachableHost, writePrivately } from './settings-file.js';
+import { managerAddresses, ownManagerAddress } from '../rpc/manager-addresses.js';
+import { writePrivately } from './settings-file.js';
 
 export interface MachineFiles {
   readonly folder: string;
@@ -101,8 +100,8 @@ export async function ownCluster(): Promise<OwnCluster | undefined> {
 
 /** Addresses (`host:port`) of the cluster's managers: first the one on this machine, then those that its node knows. */
 export function managersOf(config: NodeConfig): readonly string[] {
-  const { dataDir, host, advertiseHost = reachableHost(host), manager, managerPort, pm } = config;
-  const own = manager ? [hostPort(advertiseHost, managerPort)] : [];
+  const { dataDir, manager, pm } = config;
+  const own = manager ? [ownManagerAddress(config)] : [];
   return [...new Set([...own, ...managerAddresses(knownNodes(dataDir)), ...pm])];
 }
 

@@ -5,6 +5,8 @@ import type { NodeConfig } from '../node/world/config.js';
 
 /** Runs until SIGTERM or SIGINT. Rejects with one line when it can't start. `notes` on the configuration go into the log. */
 export async function runNodeProcess(config: NodeConfig, notes: readonly string[] = []): Promise<void> {
+  if (config.bootstrap && !config.manager)
+    throw new Error('bootstrap: only nodes that carry the manager can found a cluster: set manager to true');
   const { runNode } = await import('../node/process.js');
   if (!config.manager) return runNode(config, notes);
   const { startCarriedManager } = await import('../pm/in-node.js');

@@ -32,8 +32,3 @@ export async function writePrivately({ path, text }: PlannedFile): Promise<void>
   await writeFile(`${path}.new`, text, { mode: 0o600, flush: true });
   await rename(`${path}.new`, path);
 }
-
-/** An address to reach a listener at: loopback for one that listens everywhere. */
-export function reachableHost(host: string): string {
-  return ['0.0.0.0', '::', '[::]'].includes(host) ? '127.0.0.1' : host;
-}

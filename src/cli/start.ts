@@ -1,5 +1,6 @@
 /**
- * `talus start`: a whole cluster on this machine, each node and PM a process of its own.
+ * `talus start`: a whole cluster on this machine, each node a process of its own. PM is one more, or the nodes carry it (`--manager`,
+ * which `npm start` passes).
  *
  * It writes one YAML file for each process, so that each can be stopped and started again alone; starts them; says `ready` when
  * every slot of table default has a leader; and takes all of them down with itself. A process that dies is reported with the
@@ -20,6 +21,7 @@ import { ChildProcesses } from './children.js';
 import { many } from './client.js';
 import type { LaunchPlan, LaunchSettings } from './launch-plan.js';
 import { npmEnd } from './npm-parent.js';
+import { isManagerCarried, START_FOLDER } from './start-folder.js';
 import { replicasText } from './status.js';
 
 const port = z.int().min(1).max(65535);
@@ -44,16 +46,27 @@ const startSchema = z.object({
     .describe('pretend that the nodes run on so many hosts: two replicas of a slot never share one'),
   port: port.default(9221).describe('RESP port of node 1; the others follow, cluster ports are 100 higher'),
   pmPort: port.default(9300).describe('gRPC port of PM; its HTTP port is one higher'),
-  dataDir: z.string().min(1).default('./data').describe('folder for everything'),
+  dataDir: z.string().min(1).default(START_FOLDER).describe('folder for everything'),
   metadata: z
     .string()
     .regex(/^(embedded|etcds?:\/\/[^/\s]+(\/\S*)?)$/, '"embedded" or "etcd://host:port"')
-    .default('embedded')
-    .describe('where PM keeps metadata: embedded, or etcd://host:port'),
+    .optional()
+    .describe('where a PM process keeps metadata: embedded, or etcd://host:port (default embedded)'),
+  manager: z
+    .boolean()
+    .default(false)
+    .describe(
+      'the nodes of a new cluster carry PM, unless metadata is set; a cluster that exists stays as it is',
+    ),
 });
 
 type StartConfig = z.output<typeof startSchema>;
 
+/** Distances from a node's RESP port to the ports of its manager. The first node has those of PM instead. */
+const MANAGER_OFFSET = 300;
+const MANAGER_HTTP_OFFSET = 700;
+
+const MANAGERS_SHOWN_MAX = 3;
 const READY_POLL_MS = 200;
 const READY_PATIENCE_MS = 60_000;
 
@@ -76,17 +89,19 @@ async function run(config: StartConfig): Promise<void> {
   const stopped = Promise.race([stopSignal(), npmEnd(systemEnv(silentLog))]);
   const folder = resolve(config.dataDir);
   const environment = childEnvironment();
-  const plan = await prepare(folder, config, environment);
-  const children = new ChildProcesses(environment, config.nodes);
+  const isCarried = isManagerCarried(folder, config);
+  const plan = await prepare(launchSettings(folder, config, isCarried), environment);
+  // TALUS_PM names none but the cluster's own managers (launch-plan.ts), and the nodes' files name all of them.
+  const children = new ChildProcesses({ ...environment, TALUS_PM: undefined }, config.nodes);
   let over = false;
   try {
-    children.start('pm-1', ['pm', '--config', join(folder, 'pm-1', 'pm.yaml')]);
+    if (!isCarried) children.start('pm-1', ['pm', '--config', join(folder, 'pm-1', 'pm.yaml')]);
     for (const name of nodeNames(config))
       children.start(name, ['node', '--config', join(folder, name, 'node.yaml')]);
     const ready = waitUntilReady(config, plan, children, () => over);
     const first = await Promise.race([ready, children.failure, stopped]);
     if (first instanceof Error) throw first;
-    if (first !== undefined) announce(config, first);
+    if (first !== undefined) announce(config, first, isCarried ? plan.pmAddresses : undefined);
     children.reportDeaths((name, how) => {
       const kind = name.startsWith('pm') ? 'pm' : 'node';
       const file = join(config.dataDir, name, `${kind}.yaml`);
@@ -128,17 +143,14 @@ function hostOf({ hosts }: StartConfig, at: number): string | undefined {
 }
 
 /** Checks everything first, then writes the folders, the cluster token and the YAML files. */
-async function prepare(
-  folder: string,
-  config: StartConfig,
-  environment: NodeJS.ProcessEnv,
-): Promise<LaunchPlan> {
+async function prepare(settings: LaunchSettings, environment: NodeJS.ProcessEnv): Promise<LaunchPlan> {
+  const { folder, nodes } = settings;
   // Checked before a file is written: the files of a running cluster are in use.
-  for (const name of ['pm-1', ...nodeNames(config)]) await refuseLiveOwner(join(folder, name));
+  for (const name of ['pm-1', ...nodes.map(({ name }) => name)]) await refuseLiveOwner(join(folder, name));
   // Imported here, as every command loads this file, and `talus node` needs nothing of PM.
   const { planLaunch, writePlan } = await import('./launch-plan.js');
   try {
-    const plan = await planLaunch(launchSettings(folder, config), environment);
+    const plan = await planLaunch(settings, environment);
     await writePlan(plan);
     return plan;
   } catch (why) {
@@ -147,36 +159,48 @@ async function prepare(
   }
 }
 
-function launchSettings(folder: string, config: StartConfig): LaunchSettings {
-  return {
-    folder,
-    pm: {
-      'data-dir': join(folder, 'pm-1'),
-      port: config.pmPort,
-      metadata: config.metadata,
-      'bootstrap-nodes': config.nodes,
-      'default-table-slots': config.slots,
-      'default-table-replicas': config.replicas,
-      'preferred-leader': config.leader,
-    },
-    nodes: nodeNames(config).map((name, i) => ({
-      name,
-      'data-dir': join(folder, name),
-      port: config.port + i,
-      machine: hostOf(config, i),
-    })),
+function launchSettings(folder: string, config: StartConfig, isCarried: boolean): LaunchSettings {
+  const managing = {
+    'default-table-slots': config.slots,
+    'default-table-replicas': config.replicas,
+    'preferred-leader': config.leader,
   };
+  const pm = {
+    'data-dir': join(folder, 'pm-1'),
+    port: config.pmPort,
+    metadata: config.metadata ?? 'embedded',
+    'bootstrap-nodes': config.nodes,
+    ...managing,
+  };
+  const nodes = nodeNames(config).map((name, i) => ({
+    name,
+    'data-dir': join(folder, name),
+    port: config.port + i,
+    machine: hostOf(config, i),
+    ...(isCarried && { ...managerPorts(config, i), ...managing }),
+  }));
+  return { folder, pm: isCarried ? undefined : pm, nodes };
+}
+
+function managerPorts({ port, pmPort }: StartConfig, at: number): object {
+  if (at === 0) return { 'manager-port': pmPort };
+  return { 'manager-port': port + at + MANAGER_OFFSET, 'manager-http-port': port + at + MANAGER_HTTP_OFFSET };
 }
 
 /** Polls PM until every slot of table default has a leader, or the start has failed. A PM that doesn't answer yet is asked again. */
 async function waitUntilReady(
   config: StartConfig,
-  { pm, pmAddress }: LaunchPlan,
+  { pm, pmAddresses }: LaunchPlan,
   children: ChildProcesses,
   isOver: () => boolean,
 ): Promise<AdminCluster | undefined> {
   const env = systemEnv(silentLog);
-  const client = new AdminClient({ addresses: [pmAddress], security: securityOf(pm), env, timeoutMs: 2000 });
+  const client = new AdminClient({
+    addresses: pmAddresses.slice(0, 1),
+    security: securityOf(pm),
+    env,
+    timeoutMs: 2000,
+  });
   const startedAtMs = env.monotonicMs();
   let warned = false;
   while (!isOver()) {
@@ -202,14 +226,19 @@ async function waitUntilReady(
   return undefined;
 }
 
-function announce(config: StartConfig, cluster: AdminCluster): void {
+/** `managers`: their addresses, where the nodes carry PM. */
+function announce(config: StartConfig, cluster: AdminCluster, managers: readonly string[] | undefined): void {
+  const processes = `${config.nodes} nodes ${managers === undefined ? 'and PM run here' : 'run here, and carry PM'}`;
+  const isFound =
+    config.pmPort === 9300 && (managers === undefined || resolve(config.dataDir) === resolve(START_FOLDER));
+  const pm = managers?.slice(0, MANAGERS_SHOWN_MAX).join(',') ?? `127.0.0.1:${config.pmPort}`;
   const last = config.port + config.nodes - 1;
   const table = cluster.tables.find(({ name }) => name === 'default')!;
   const lines = [
-    `${config.nodes} nodes and PM run here; data in ${config.dataDir}${placesOf(config)}`,
+    `${processes}; data in ${config.dataDir}${placesOf(config)}`,
     `  any client      redis-cli -p ${config.port}            (ports ${config.port}-${last}: any node takes any key)`,
     `  cluster client  redis-cli -c -p ${config.port + 100}         (ports ${config.port + 100}-${last + 100})`,
-    `  status          npx talus status${config.pmPort === 9300 ? '' : ` --pm 127.0.0.1:${config.pmPort}`}`,
+    `  status          npx talus status${isFound ? '' : ` --pm ${pm}`}`,
     `  admin API       127.0.0.1:${config.pmPort} (gRPC with reflection), http://127.0.0.1:${config.pmPort + 1}/metrics`,
     `  board           http://127.0.0.1:${config.pmPort + 1}/board/`,
     `table default: ${many(table.slots, 'slot')}, ${replicasText(table)}, every slot has a leader: ready`,

@@ -30,6 +30,7 @@ import { admitGuarded } from './clients/protected-mode.js';
 import { ClientSession, type Port } from './clients/session.js';
 import { clientTls } from './clients/tls.js';
 import { addressOf, admitDataFolder, type Ports, portsOf } from './disk/admission.js';
+import { bootstrap } from './disk/bootstrap.js';
 import { type EngineFolder, engineOf, type NodeDisk, suspectEngine } from './disk/engine-life.js';
 import { ownProcess } from './measures/own-process.js';
 import type { ProcessFigures } from './measures/process-figures.js';
@@ -60,6 +61,7 @@ export interface ManagerCarrier {
   readonly env: Env;
   readonly security: Security;
   readonly registrationKey: string;
+  clusterId(): string;
   topology(): Topology;
   isReachable(nodeId: number): boolean;
 }
@@ -76,9 +78,10 @@ export async function runNode(
 ): Promise<void> {
   const stopped = stopSignal();
   await renewCertificate(config, systemEnv(silentLog).wallMs());
-  const { boot } = await admitDataFolder(config, addressOf(config));
+  const { boot, identity } = await admitDataFolder(config, addressOf(config));
   await requirePorts(config);
   await requireFreeEngine(config);
+  if (identity === undefined && !(await bootstrap(config, stopped))) return;
   const folder = await openProcessFolder({ ...config, process: config.name });
   const env = systemEnv(folder.log);
   for (const note of notes) env.log.warn(note);
@@ -228,6 +231,7 @@ class NodeProcess {
     return {
       ...{ env, security, slot: node.manager },
       registrationKey: await registrationKey(disk.files, env.random),
+      clusterId: () => node.clusterId,
       topology: () => node.topology().topology,
       isReachable: (nodeId) => nodeId === node.nodeId || node.isReachable(nodeId),
     };

@@ -13,17 +13,21 @@ export async function requirePorts(config: NodeConfig): Promise<void> {
   await requireFreePorts(config);
 }
 
-/** Rejects when a port is taken, also by another one of the node's own listeners. */
-export async function requireFreePorts(config: NodeConfig): Promise<void> {
-  const { host, manager, managerPort, managerHttpPort = managerPort + 1 } = config;
+/** All ports that the node listens on, by what messages call them. */
+export function namedPorts(config: NodeConfig): Readonly<Record<string, number>> {
+  const { manager, managerPort, managerHttpPort = managerPort + 1 } = config;
   const { resp, cluster, peer, http } = portsOf(config);
-  const ports = {
+  return {
     ...{ 'the RESP port': resp, 'the cluster port': cluster, 'the peer port': peer, 'the HTTP port': http },
     ...(manager && { "the manager's gRPC port": managerPort, "the manager's HTTP port": managerHttpPort }),
   };
+}
+
+/** Rejects when a port is taken, also by another one of the node's own listeners. */
+export async function requireFreePorts(config: NodeConfig): Promise<void> {
   const names = new Map<number, string>();
-  for (const [name, port] of Object.entries(ports)) {
-    await requireFreePort(name, host, port);
+  for (const [name, port] of Object.entries(namedPorts(config))) {
+    await requireFreePort(name, config.host, port);
     const other = names.get(port);
     if (other !== undefined && port !== 0) throw new Error(`${other} and ${name} are both ${port}`);
     names.set(port, name);

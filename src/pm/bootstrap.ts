@@ -1,8 +1,11 @@
 /**
  * Makes table `default` once enough nodes are alive. Until then no client can be served, and the reason stands where people
  * look for it: in the log, in status, and in /readyz of each node.
+ *
+ * Nodes that found a cluster together also wait for the copies of the manager's slot: once they are ready, any of them may be lost.
  */
 import type { Env } from '../env.js';
+import { lacksManagerCopies } from './manager-copies.js';
 import { DEFAULT_TABLE_NAME, type State, tableNamed } from './model.js';
 import type { NodeRegistry, NodeSession } from './node-registry.js';
 import { waitingForNodes } from './risks.js';
@@ -54,6 +57,7 @@ export class Bootstrap {
     const { env, nodeRegistry, nodes, table, create } = this.parts;
     const alive = state.nodes.filter(({ nodeId }) => nodeRegistry.isAlive(nodeId));
     if (this.busy || alive.length < nodes) return;
+    if (nodes > 1 && lacksManagerCopies(state, nodeRegistry)) return;
     this.busy = true;
     try {
       await create({ ...table, name: DEFAULT_TABLE_NAME, mode: 'quorum' });

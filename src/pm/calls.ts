@@ -30,9 +30,12 @@ export interface CallsOptions {
 export interface CallKind {
   /** Changes nothing: may be answered from memory when the leader cannot be asked. */
   readonly isRead: boolean;
+  /** Asks about this process, so it is never forwarded. */
+  readonly isOwn?: true;
 }
 
 export const READ: CallKind = { isRead: true };
+export const OWN: CallKind = { isRead: true, isOwn: true };
 export const WRITE: CallKind = { isRead: false };
 
 /** Marks a forwarded call: two PMs that take each other for the leader would send it back and forth. */
@@ -86,7 +89,7 @@ export class Calls {
   ): Promise<Response> {
     this.admit(metadata);
     const leader = this.options.otherLeader();
-    if (leader === undefined || metadata.get(FORWARDED).length > 0) return answer(request);
+    if (leader === undefined || kind.isOwn || metadata.get(FORWARDED).length > 0) return answer(request);
     try {
       return await this.forward<Response>(leader, method, request);
     } catch (error) {

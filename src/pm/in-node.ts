@@ -18,6 +18,8 @@ import { SlotStore } from './slot-store.js';
 export interface CarrierSettings
   extends Omit<ServerSettings, 'port' | 'httpPort' | 'advertise' | 'bootstrapNodes'> {
   readonly advertiseHost?: string | undefined;
+  readonly bootstrap: boolean;
+  readonly pm: readonly string[];
   readonly managerPort: number;
   readonly managerHttpPort?: number | undefined;
 }
@@ -28,6 +30,8 @@ export interface Carrier {
   readonly security: Security;
   /** The key that the node registers with. */
   readonly registrationKey: string;
+  /** Empty before the node has registered. */
+  clusterId(): string;
   /** The newest topology that the node knows. */
   topology(): Topology;
   isReachable(nodeId: number): boolean;
@@ -38,13 +42,15 @@ export async function startCarriedManager(settings: CarrierSettings, node: Carri
   const { slot, env, security, registrationKey } = node;
   const { host, advertiseHost = host, managerPort: port, managerHttpPort: httpPort } = settings;
   const isReachable = (nodeId: number) => node.isReachable(nodeId);
+  const clusterId = () => node.clusterId();
   const store = new SlotStore(slot, env);
   const advertise = hostPort(advertiseHost, port);
-  // One node is enough to begin with: slots get more copies as machines join.
-  const config = { ...settings, port, httpPort, advertise, bootstrapNodes: 1 };
+  // Nodes that found a cluster together wait for each other. Else one is enough to begin with: slots get more copies as machines join.
+  const bootstrapNodes = settings.bootstrap ? new Set(settings.pm).size : 1;
+  const config = { ...settings, port, httpPort, advertise, bootstrapNodes };
   const founding = () =>
     foundingState(node.topology(), { registrationKey, commitId: newId(env), nowMs: env.wallMs() });
-  const parts = { store, env, security, tellNode: tellPmAddress, founding, isReachable };
+  const parts = { store, env, security, tellNode: tellPmAddress, founding, isReachable, clusterId };
   try {
     return await startPmServer(config, parts);
   } catch (error) {

@@ -7,7 +7,9 @@ import { isManagerTable } from '../cluster/manager-table.js';
 import { copiesFor, wantedCopies, withCopies } from './copies.js';
 import { type Change, type NodeRecord, type State, takesCopies } from './model.js';
 import type { LeaderView } from './node-registry.js';
-import { isOnMachineOf } from './plan.js';
+import { isOnMachineOf, placesOf } from './plan.js';
+import type { CopiesView } from './quorum.js';
+import { missingCopies } from './risks.js';
 import { withMembers } from './tables.js';
 
 interface NodesView {
@@ -38,4 +40,17 @@ export function fewerManagerCopies(state: State, nodeId: number, view: NodesView
     .map((node) => node.nodeId);
   const { replicasWanted: _before, ...rest } = table;
   return { putTable: { ...rest, ...withCopies(wanted, kept.length), groups: [withMembers(group, kept)] } };
+}
+
+/** Whether the manager's slot has fewer voters than the living machines allow. False where the manager is a process of its own. */
+export function lacksManagerCopies(state: State, view: CopiesView): boolean {
+  const table = state.tables.find(isManagerTable);
+  const group = table?.groups[0];
+  if (table === undefined || group === undefined) return false;
+  const machines = placesOf(state.nodes.filter((node) => takesCopies(node, view)));
+  const copies = desiredNodeIds(group).length - missingCopies(group, view).length;
+  const configuration = view.leaderOf(group.groupId)?.report.configuration;
+  return (
+    configuration === undefined || configuration.joint || copies < copiesFor(wantedCopies(table), machines)
+  );
 }

@@ -13,6 +13,7 @@ import {
   type ChangeUserRequest,
   type ChangeUserResponse,
   decodeReport,
+  type GetMembershipResponse,
   type Hello,
   LEADER_ADDRESS,
   type OpenDatabaseRequest,
@@ -23,7 +24,7 @@ import {
 } from '../rpc/placement-wire.js';
 import { KnownReplicas, type ReportNews } from '../rpc/report-news.js';
 import { decodeUser, plainAddress, plainBoot } from '../rpc/topology-wire.js';
-import type { Calls } from './calls.js';
+import { type Calls, OWN } from './calls.js';
 import { PmError } from './errors.js';
 import type { Manager } from './manager.js';
 import type { NodeSession } from './node-registry.js';
@@ -33,6 +34,8 @@ export interface PlacementOptions {
   readonly manager: Manager;
   readonly calls: Calls;
   otherLeader(): string | undefined;
+  /** The cluster that this process belongs to; empty: none yet. */
+  clusterId(): string;
   /** Called with the activity that a node reports. */
   heard(nodeId: number, activity: Activity): void;
 }
@@ -75,6 +78,11 @@ export function placementHandlers(options: PlacementOptions): UntypedServiceImpl
         if (isDone) await manager.untilAllKnow();
         return { epoch: state.cluster.epoch, done: isDone };
       },
+    ),
+    GetMembership: calls.unary(
+      'GetMembership',
+      OWN,
+      (): GetMembershipResponse => ({ clusterId: options.clusterId() }),
     ),
     Session: (stream: Stream) => void new StreamSession(stream, options, topologies),
   };

@@ -48,6 +48,19 @@ export class Repairs implements Planner {
     for (const nodeId of away) if (!this.awaySinceMs.has(nodeId)) this.awaySinceMs.set(nodeId, nowMs);
     const [lost, another] = away;
     if (lost === undefined || another !== undefined) return undefined;
-    return nowMs - this.awaySinceMs.get(lost)! >= this.afterMs ? lost : undefined;
+    const isDue = nowMs - this.awaySinceMs.get(lost)! >= this.afterMs;
+    return isDue || this.hasSuccessor(state, lost) ? lost : undefined;
+  }
+
+  /** A living node has the same name and address: the process was started again without its disk, so waiting brings nothing back. */
+  private hasSuccessor({ nodes }: State, nodeId: number): boolean {
+    const { name, host, peerPort } = nodes.find((node) => node.nodeId === nodeId)!;
+    return nodes.some(
+      (node) =>
+        node.name === name &&
+        node.host === host &&
+        node.peerPort === peerPort &&
+        this.view.isAlive(node.nodeId),
+    );
   }
 }

@@ -50,6 +50,8 @@ export interface PmParts {
   readonly security: Security;
   readonly founding?: ManagerOptions['founding'];
   readonly isReachable?: ManagerOptions['isReachable'];
+  /** The cluster of the node that carries this PM; empty before it has registered. */
+  readonly clusterId?: () => string;
   /** Sends PM's address to a node that has no session here. Absent: no node gets it. */
   readonly tellNode?: typeof tellPmAddress;
 }
@@ -175,7 +177,7 @@ async function clusterAt(address: string, security: Security, env: Env): Promise
 function addServices(
   { server, uncertified }: { readonly server: Server; readonly uncertified: Server | undefined },
   config: ServerSettings,
-  { env, security }: PmParts,
+  { env, security, clusterId = () => manager.state().cluster.clusterId }: PmParts,
   manager: Manager,
   leadership: Leadership,
 ): { readonly calls: readonly Calls[]; readonly site: BoardSite } {
@@ -201,7 +203,7 @@ function addServices(
     manager.nodeRegistry.noteLoads(nodeId, activity);
     site.board.heard(nodeId, activity);
   };
-  const sessions = placementHandlers({ manager, calls: placement, otherLeader, heard });
+  const sessions = placementHandlers({ manager, calls: placement, otherLeader, clusterId, heard });
   server.addService(placementDefinition, sessions);
   const serving = { '': 'SERVING', [ADMIN_SERVICE]: 'SERVING', [PLACEMENT_SERVICE]: 'SERVING' } as const;
   new HealthImplementation(serving).addToServer(server);

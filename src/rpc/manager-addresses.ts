@@ -13,3 +13,17 @@ export function managerAddress({
 export function managerAddresses(nodes: readonly NodeInfo[]): readonly string[] {
   return nodes.flatMap((node) => managerAddress(node) ?? []);
 }
+
+/** Where other processes reach the manager of a node with these settings. */
+export function ownManagerAddress(config: {
+  readonly host: string;
+  readonly advertiseHost?: string | undefined;
+  readonly managerPort: number;
+}): string {
+  return hostPort(config.advertiseHost ?? reachableHost(config.host), config.managerPort);
+}
+
+/** An address to reach a listener at: loopback for one that listens everywhere. */
+export function reachableHost(host: string): string {
+  return ['0.0.0.0', '::', '[::]'].includes(host) ? '127.0.0.1' : host;
+}

@@ -1,12 +1,17 @@
 /**
  * Asks the placement managers, before a node touches its data folder, whether they know the folder as this node's. No answer is no
- * refusal: a node starts without PM.
+ * refusal: a node starts without PM. A node that may found a cluster asks them whether there is one.
  */
 import { status } from '@grpc/grpc-js';
 import type { Env } from '../env.js';
 import type { Security } from './credentials.js';
 import { callFailure, GrpcClient } from './grpc-client.js';
-import { placementService, type RegisterRequest, type RegisterResponse } from './placement-wire.js';
+import {
+  type GetMembershipResponse,
+  placementService,
+  type RegisterRequest,
+  type RegisterResponse,
+} from './placement-wire.js';
 
 /** All addresses are asked at once; a start waits no longer than this for the first that answers. */
 const ASK_TIMEOUT_MS = 1500;
@@ -37,4 +42,22 @@ export async function placementRefusal(
 export function isRefusal(error: unknown): boolean {
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
   return code === status.FAILED_PRECONDITION || code === status.DATA_LOSS;
+}
+
+/** Whether the process at a manager's address belongs to a cluster. */
+export type Membership =
+  | { readonly state: 'member' | 'new' }
+  | { readonly state: 'unknown'; readonly address: string; readonly why: string };
+
+export async function membershipAt(address: string, security: Security, env: Env): Promise<Membership> {
+  const client = new GrpcClient(placementService(), address, security);
+  try {
+    const deadlineMs = env.wallMs() + ASK_TIMEOUT_MS;
+    const { clusterId } = await client.unary<GetMembershipResponse>('GetMembership', {}, deadlineMs);
+    return { state: clusterId === '' ? 'new' : 'member' };
+  } catch (error) {
+    return { state: 'unknown', address, why: callFailure(error) };
+  } finally {
+    client.close();
+  }
 }

@@ -68,6 +68,8 @@ const CALL_TIMEOUT_MS = 5000;
 const FIRST_TOPOLOGY_TIMEOUT_MS = 10_000;
 const BACKOFF_FIRST_MS = 100;
 const BACKOFF_MAX_MS = 5000;
+/** For a new node with several addresses: in a new cluster only one of them can register it, and clients wait for that. */
+const NEW_NODE_BACKOFF_MAX_MS = 400;
 
 export class GrpcPlacementClient implements PlacementClient {
   private readonly service: ServiceDefinition = placementService();
@@ -281,9 +283,11 @@ export class GrpcPlacementClient implements PlacementClient {
 
   /** A named leader is tried soon, but never in a tight loop: two PMs may each name the other. */
   private retryLater(backOff: 0 | 1): void {
-    const { env } = this.options;
+    const { env, addresses } = this.options;
     const delayMs = backOff === 0 ? BACKOFF_FIRST_MS : this.backoffMs * (0.5 + env.random.float() / 2);
-    if (backOff === 1) this.backoffMs = Math.min(this.backoffMs * 2, BACKOFF_MAX_MS);
+    const isSearching = this.identity === undefined && addresses.length > 1;
+    const maxMs = isSearching ? NEW_NODE_BACKOFF_MAX_MS : BACKOFF_MAX_MS;
+    if (backOff === 1) this.backoffMs = Math.min(this.backoffMs * 2, maxMs);
     this.timer?.cancel();
     this.timer = env.after(delayMs, () => void this.attempt());
   }

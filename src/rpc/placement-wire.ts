@@ -36,6 +36,10 @@ export interface RegisterResponse {
   readonly nodeId: number;
 }
 
+export interface GetMembershipResponse {
+  readonly clusterId: string;
+}
+
 export interface OpenDatabaseRequest {
   readonly number: number;
 }

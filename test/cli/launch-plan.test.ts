@@ -39,7 +39,7 @@ test('variables that a cluster can be made with go on working', async (context) 
   const settings = await settingsOf(context);
   const planned = (env: Readonly<Record<string, string>>): Promise<LaunchPlan> => planLaunch(settings, env);
   const pm = `localhost:${settings.port + 600}`;
-  assert.equal((await planned({ TALUS_PM: pm })).pmAddress, `127.0.0.1:${settings.port + 600}`);
+  assert.equal((await planned({ TALUS_PM: pm })).pmAddresses.join(), `127.0.0.1:${settings.port + 600}`);
   assert.equal((await planned({ TALUS_CLUSTER_TOKEN: 'sesame' })).pm.clusterToken, 'sesame');
   assert.equal((await planned({ TALUS_DEFAULT_TABLE_REPLICAS: '1' })).pm.defaultTableReplicas, 1);
 });

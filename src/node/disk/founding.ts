@@ -3,7 +3,8 @@
  * The rest is like a restart: the node creates the replica that the topology names, leads it, and runs the manager, which finds no
  * metadata yet and begins with this topology (pm/founding.ts).
  *
- * This is a command and not a setting: with a setting, a second cluster would be founded on the day on which the disk is lost.
+ * An empty folder alone is no reason for this: a second cluster would be founded on the day on which the disk is lost. It takes a command
+ * (`talus init`), or the answers of all other nodes (bootstrap.ts).
  */
 import { DATABASES_MAX } from '../../cluster/databases.js';
 import { FEATURE_LEVEL } from '../../cluster/features.js';

@@ -57,6 +57,12 @@ export const nodeConfigSchema = z.object({
     .describe(
       'carry the placement manager: its metadata is a slot of the nodes, and the node that leads it manages. All nodes of a cluster do, or none',
     ),
+  bootstrap: z
+    .boolean()
+    .default(false)
+    .describe(
+      'the nodes that pm names found a cluster together, unless one of them belongs to one. They carry the manager, and pm names each by its advertise-host and manager-port, in the same order on all',
+    ),
   managerPort: port
     .default(9300)
     .describe('gRPC port for admin and placement calls of a node that carries the manager'),
