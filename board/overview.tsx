@@ -4,7 +4,7 @@
 import type { Chart, NodeRow, Overview } from '../src/pm/board/wire.js';
 import { LineChart, Spark } from './chart.js';
 import { Meter, Operation, Panel, Table } from './parts.js';
-import { bytes, count, duration, many, share, whole } from './words.js';
+import { bytes, count, day, duration, many, share, whole } from './words.js';
 
 export function OverviewPage({ overview, hour }: { readonly overview: Overview; readonly hour: Chart }) {
   const { now, nodes } = overview;
@@ -157,11 +157,7 @@ function NodeTable({
           <tr key={node.nodeId} class={node.state}>
             <th scope="row">
               {node.name} {node === busiest && <span class="badge">busiest</span>}
-              <small>
-                {[`node ${node.nodeId}`, node.address, node.zone && `zone ${node.zone}`, node.machine]
-                  .filter(Boolean)
-                  .join(' · ')}
-              </small>
+              <small>{factsOf(node)}</small>
             </th>
             <td>
               <NodeState node={node} />
@@ -184,6 +180,14 @@ function NodeTable({
       </tbody>
     </Table>
   );
+}
+
+function factsOf({ nodeId, address, zone, machine, version, certificateEndsMs }: NodeRow): string {
+  const facts = [
+    ...[`node ${nodeId}`, address, zone && `zone ${zone}`, machine, version && `version ${version}`],
+    certificateEndsMs > 0 && `certificate until ${day(certificateEndsMs)}`,
+  ];
+  return facts.filter(Boolean).join(' · ');
 }
 
 function Disk({ free, all }: { readonly free: number; readonly all: number }) {

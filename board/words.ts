@@ -38,9 +38,13 @@ export function clock(atMs: number): string {
 }
 
 export function moment(atMs: number): string {
+  return `${day(atMs)} ${clock(atMs)}`;
+}
+
+export function day(atMs: number): string {
   const date = new Date(atMs);
   const pad = (value: number): string => `${value}`.padStart(2, '0');
-  return `${date.getFullYear()}-${pad(date.getMonth() + 1)}-${pad(date.getDate())} ${clock(atMs)}`;
+  return `${date.getFullYear()}-${pad(date.getMonth() + 1)}-${pad(date.getDate())}`;
 }
 
 export function many(number: number, one: string, more = `${one}s`): string {

@@ -13,6 +13,7 @@ import { hostPort } from '../rpc/credentials.js';
 import { systemEnv } from '../system-env.js';
 import {
   addMachineOptions,
+  boardLines,
   clientLines,
   configIn,
   MANAGER_PORT,
@@ -60,6 +61,7 @@ function screen(cluster: AdminCluster, _own: AdminNode, config: NodeConfig, file
     ...clientLines(cluster, config),
     `  more machines       ${joinLine({ pm: managersOf(config), files })}`,
     '                      for a day; `npx talus ticket` makes another. Data gets its second and third copy by itself',
+    ...boardLines(config),
     '  state               npx talus status',
   ];
   return `${lines.join('\n')}\n`;

@@ -15,6 +15,7 @@ import { systemEnv } from '../system-env.js';
 import { ADDRESS, HOST } from '../written-by-people.js';
 import {
   addMachineOptions,
+  boardLines,
   clientLines,
   MANAGER_PORT,
   type MachineOptions,
@@ -84,6 +85,7 @@ function screen(cluster: AdminCluster, own: AdminNode, config: NodeConfig): stri
   const lines = [
     `${own.name} (${own.host}) is one of ${cluster.nodes.length} machines now. Data is copied to it by itself: npx talus status`,
     ...clientLines(cluster, config),
+    ...boardLines(config),
   ];
   return `${lines.join('\n')}\n`;
 }

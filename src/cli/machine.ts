@@ -13,7 +13,7 @@ import { type NodeConfig, nodeConfigSchema } from '../node/world/config.js';
 import { IDENTITY_FILE } from '../node/world/data-folder.js';
 import { AdminClient } from '../rpc/admin-client.js';
 import type { AdminCluster, AdminNode } from '../rpc/admin-wire.js';
-import { isLoopback, securityOf } from '../rpc/credentials.js';
+import { hostPort, isLoopback, securityOf } from '../rpc/credentials.js';
 import { systemEnv } from '../system-env.js';
 import { filledPath } from '../written-by-people.js';
 import {
@@ -199,6 +199,13 @@ export function clientLines({ tables }: AdminCluster, config: NodeConfig): reado
       '                      once they have a password: npx talus table password default --password-prompt',
     );
   return lines;
+}
+
+/** Tells where the board is, which the machine's manager serves. */
+export function boardLines(config: NodeConfig): readonly string[] {
+  const { manager, host, advertiseHost = host, managerPort, managerHttpPort = managerPort + 1 } = config;
+  const url = `https://${hostPort(advertiseHost, managerHttpPort)}/board/`;
+  return manager ? [`  board               ${url}, with the token in ${config.clusterTokenFile}`] : [];
 }
 
 /** Polls until this process is one of the cluster's nodes, and table default has a leader. */

@@ -57,7 +57,22 @@ export function nodeJson(node: AdminNode): object {
   const { nodeId, name, host, respPort, clusterPort, peerPort, httpPort, ...rest } = node;
   const { pid, alive, leaders, zone, machine = '', slots = 0, draining = false, version = '' } = rest;
   const ports = { respPort, clusterPort, peerPort, httpPort };
-  return { nodeId, name, host, ...ports, pid, alive, leaders, zone, machine, slots, draining, version };
+  const certificate = node.certificateEndsMs ? { certificateEndsMs: node.certificateEndsMs } : {};
+  return {
+    nodeId,
+    name,
+    host,
+    ...ports,
+    pid,
+    alive,
+    leaders,
+    zone,
+    machine,
+    slots,
+    draining,
+    version,
+    ...certificate,
+  };
 }
 
 export function stateOf({ alive, draining }: AdminNode): string {
@@ -68,6 +83,10 @@ export function stateOf({ alive, draining }: AdminNode): string {
 /** The node's version; earlier ones don't report it. */
 export function versionOf({ alive, version }: AdminNode): string {
   return version || (alive ? 'earlier' : '-');
+}
+
+function certificateEndOf({ certificateEndsMs }: AdminNode): string {
+  return certificateEndsMs ? new Date(certificateEndsMs).toISOString().slice(0, 'yyyy-mm-dd'.length) : '-';
 }
 
 /** A table without its slots' states; `slotCount` because `slots` is their list in the status. */
@@ -114,8 +133,21 @@ export function statusText(cluster: AdminCluster): string {
   const risks = (cluster.risks ?? []).map(({ text }) => `  ${text}`);
   const pm = cluster.pmVersion ? `  PM ${cluster.pmVersion}` : '';
   const head = `cluster ${cluster.clusterId}  epoch ${cluster.epoch}${pm}`;
+  const hasTls = cluster.nodes.some(({ certificateEndsMs }) => certificateEndsMs);
   const nodes = textTable(
-    ['NODE', 'NAME', 'RESP', 'CLUSTER', 'PEER', 'HTTP', 'PID', 'STATE', 'LEADS', 'VERSION'],
+    [
+      'NODE',
+      'NAME',
+      'RESP',
+      'CLUSTER',
+      'PEER',
+      'HTTP',
+      'PID',
+      'STATE',
+      'LEADS',
+      'VERSION',
+      ...(hasTls ? ['CERTIFICATE ENDS'] : []),
+    ],
     cluster.nodes.map((node) => [
       node.nodeId,
       node.name,
@@ -127,6 +159,7 @@ export function statusText(cluster: AdminCluster): string {
       stateOf(node),
       node.leaders,
       versionOf(node),
+      ...(hasTls ? [certificateEndOf(node)] : []),
     ]),
   );
   const first = risks.length === 0 ? [] : [['AT RISK', ...risks].join('\n')];

@@ -17,6 +17,7 @@ import type { OpsHttp } from '../rpc/ops-http.js';
 import { type PeerServer, startPeerServer } from '../rpc/peer-service.js';
 import { GrpcPlacementClient } from '../rpc/placement-client.js';
 import { followSecretFiles } from '../rpc/secret-files.js';
+import type { ShownCertificate } from '../rpc/tls-beside.js';
 import type { PeerTransport } from '../rpc/transport.js';
 import { isDamage } from '../storage/damage.js';
 import { DiskFull } from '../storage/disk-full.js';
@@ -30,7 +31,7 @@ import { admitGuarded } from './clients/protected-mode.js';
 import { ClientSession, type Port } from './clients/session.js';
 import { clientTls } from './clients/tls.js';
 import { addressOf, admitDataFolder, type Ports, portsOf } from './disk/admission.js';
-import { bootstrap } from './disk/bootstrap.js';
+import { bootstrap, bootstrapNotes } from './disk/bootstrap.js';
 import { type EngineFolder, engineOf, type NodeDisk, suspectEngine } from './disk/engine-life.js';
 import { ownProcess } from './measures/own-process.js';
 import type { ProcessFigures } from './measures/process-figures.js';
@@ -60,6 +61,7 @@ export interface ManagerCarrier {
   readonly slot: MetadataSlot;
   readonly env: Env;
   readonly security: Security;
+  readonly clientCertificate: ShownCertificate | undefined;
   readonly registrationKey: string;
   clusterId(): string;
   topology(): Topology;
@@ -84,7 +86,7 @@ export async function runNode(
   if (identity === undefined && !(await bootstrap(config, stopped))) return;
   const folder = await openProcessFolder({ ...config, process: config.name });
   const env = systemEnv(folder.log);
-  for (const note of notes) env.log.warn(note);
+  for (const note of [...notes, ...(await bootstrapNotes(config))]) env.log.warn(note);
   warnOfSettings(config, env);
   const fatal = (why: unknown): void => {
     // Only writes that are given up because the process stops fail in this way; they are in the binlog, or were not acknowledged.
@@ -196,7 +198,7 @@ class NodeProcess {
     };
     this.node = await Node.open(this.world(), { ...settings, slot, snapshot }, () => view, process.pid);
     this.host.node = this.node;
-    this.manager = await this.startManager?.(await this.carrier());
+    this.manager = await this.startManager?.(await this.carrier(tls));
     this.http = await startNodeHttp(env, config.host, this.ports.http, this.node, figures);
     env.log.info('ports open', this.ports);
   }
@@ -226,10 +228,10 @@ class NodeProcess {
     this.endSecretFiles();
   }
 
-  private async carrier(): Promise<ManagerCarrier> {
+  private async carrier(clientCertificate: ShownCertificate | undefined): Promise<ManagerCarrier> {
     const { env, security, node, disk } = this;
     return {
-      ...{ env, security, slot: node.manager },
+      ...{ env, security, slot: node.manager, clientCertificate },
       registrationKey: await registrationKey(disk.files, env.random),
       clusterId: () => node.clusterId,
       topology: () => node.topology().topology,

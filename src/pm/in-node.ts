@@ -8,6 +8,7 @@ import type { MetadataSlot } from '../cluster/metadata-slot.js';
 import type { Topology } from '../cluster/topology.js';
 import type { Env } from '../env.js';
 import { hostPort, type Security } from '../rpc/credentials.js';
+import type { ShownCertificate } from '../rpc/tls-beside.js';
 import { tellPmAddress } from '../rpc/topology-service.js';
 import { newId } from './catalog.js';
 import { foundingState } from './founding.js';
@@ -28,6 +29,8 @@ export interface Carrier {
   readonly slot: MetadataSlot;
   readonly env: Env;
   readonly security: Security;
+  /** The certificate for clients, if they speak TLS: browsers are more likely to trust it than the cluster's own. */
+  readonly clientCertificate: ShownCertificate | undefined;
   /** The key that the node registers with. */
   readonly registrationKey: string;
   /** Empty before the node has registered. */
@@ -50,7 +53,16 @@ export async function startCarriedManager(settings: CarrierSettings, node: Carri
   const config = { ...settings, port, httpPort, advertise, bootstrapNodes };
   const founding = () =>
     foundingState(node.topology(), { registrationKey, commitId: newId(env), nowMs: env.wallMs() });
-  const parts = { store, env, security, tellNode: tellPmAddress, founding, isReachable, clusterId };
+  const parts = {
+    store,
+    env,
+    security,
+    tellNode: tellPmAddress,
+    founding,
+    isReachable,
+    clusterId,
+    httpCertificate: node.clientCertificate,
+  };
   try {
     return await startPmServer(config, parts);
   } catch (error) {

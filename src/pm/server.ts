@@ -18,6 +18,7 @@ import { managerAddresses } from '../rpc/manager-addresses.js';
 import { type OpsHttp, type OpsHttpOptions, startOpsHttp } from '../rpc/ops-http.js';
 import { loadPlacementProto } from '../rpc/placement-wire.js';
 import { loadProto, serviceDefinition } from '../rpc/proto.js';
+import type { ShownCertificate } from '../rpc/tls-beside.js';
 import type { tellPmAddress } from '../rpc/topology-service.js';
 import { adminHandlers } from './admin-service.js';
 import { type BoardSite, boardSite } from './board/site.js';
@@ -52,6 +53,8 @@ export interface PmParts {
   readonly isReachable?: ManagerOptions['isReachable'];
   /** The cluster of the node that carries this PM; empty before it has registered. */
   readonly clusterId?: () => string;
+  /** The certificate that the HTTP port shows. Absent: the process's own for gRPC, if it has one. */
+  readonly httpCertificate?: ShownCertificate | undefined;
   /** Sends PM's address to a node that has no session here. Absent: no node gets it. */
   readonly tellNode?: typeof tellPmAddress;
 }
@@ -91,7 +94,9 @@ export async function startPmServer(config: ServerSettings, parts: PmParts): Pro
   const { calls, site } = addServices({ server, uncertified }, config, parts, manager, leadership);
   const httpPort = config.httpPort ?? (config.port === 0 ? 0 : port + 1);
   const more: OpsHttpOptions['more'] = (request, response) => site.http.take(request, response);
-  const http = await startOpsHttp({ host: config.host, port: httpPort, ...health, more }).catch(
+  const shown = (): ShownCertificate | undefined => parts.httpCertificate ?? security.tls;
+  const certificate = shown() && (() => shown()!);
+  const http = await startOpsHttp({ host, port: httpPort, ...health, more, certificate }).catch(
     async (error: unknown) => {
       await listener.close();
       manager.close();

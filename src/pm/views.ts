@@ -53,6 +53,7 @@ export function nodeViews(state: State, nodeRegistry: NodeRegistry): readonly Ad
     draining: node.draining === true,
     pid: nodeRegistry.pidOf(node.nodeId),
     version: nodeRegistry.versionOf(node.nodeId),
+    certificateEndsMs: nodeRegistry.certificateEndsMs(node.nodeId) ?? 0,
     alive: nodeRegistry.isAlive(node.nodeId),
     leaders: leaders.get(node.nodeId) ?? 0,
     slots: slots.get(node.nodeId) ?? 0,

@@ -28,6 +28,8 @@ export interface AdminNode {
   readonly slots?: number;
   readonly draining?: boolean;
   readonly version?: string;
+  /** End of its certificate for gRPC, in milliseconds since 1970; 0: it has none, or has not reported yet. */
+  readonly certificateEndsMs?: number;
 }
 
 export interface AdminReplica {

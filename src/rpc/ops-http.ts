@@ -2,11 +2,12 @@
  * The port for operations, on nodes and PM alike: /metrics for Prometheus, /healthz and /readyz for programs that restart
  * processes and send them traffic. 200 or 503, with the reasons as JSON.
  *
- * Plain HTTP without secrets; it binds to the configured address, loopback by default.
+ * HTTP, and with a certificate HTTPS beside it; it binds to the configured address, loopback by default.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Registry } from 'prom-client';
+import { acceptTls, type ShownCertificate } from './tls-beside.js';
 
 export interface Verdict {
   readonly ok: boolean;
@@ -23,6 +24,8 @@ export interface OpsHttpOptions {
   health(): Verdict;
   /** False when the process should get no traffic now. */
   ready(): Verdict;
+  /** The present certificate. Absent: plain HTTP only. */
+  readonly certificate?: (() => ShownCertificate) | undefined;
   /** Serves other pages of this port; false when the request is for none of them. */
   more?(request: IncomingMessage, response: ServerResponse): boolean;
 }
@@ -40,6 +43,7 @@ export async function startOpsHttp(options: OpsHttpOptions): Promise<OpsHttp> {
   const server = createServer((request, response) => void answer(options, request, response));
   server.requestTimeout = REQUEST_TIMEOUT_MS;
   server.maxConnections = CONNECTIONS_MAX;
+  const closeSockets = options.certificate && acceptTls(server, options.certificate);
   await listen(server, options);
   return {
     port: (server.address() as AddressInfo).port,
@@ -47,6 +51,7 @@ export async function startOpsHttp(options: OpsHttpOptions): Promise<OpsHttp> {
       new Promise((resolve) => {
         server.close(() => resolve());
         server.closeAllConnections();
+        closeSockets?.();
       }),
   };
 }

@@ -5,7 +5,8 @@ import assert from 'node:assert/strict';
 import { type IncomingHttpHeaders, request } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import type { SessionView } from '../../src/pm/board/wire.js';
+import { freePorts } from '../../jepsen-style/ports.js';
+import type { Overview, SessionView } from '../../src/pm/board/wire.js';
 import { type RunningPm, startTestNodes, startTestPm } from '../pm/cluster.js';
 import { eventually, realEnv } from '../pm/real.js';
 import { SimMetadata } from '../sim/sim-metadata-store.js';
@@ -123,15 +124,26 @@ test('where the admin API asks for the cluster token, the board does, and forget
   assert.equal((await overview(cookie)).status, 401);
 });
 
-test('a PM that does not lead shows the way to the board of the one that does', async (context) => {
+test('a PM that does not lead shows what the leading one sees, and says so when that cannot be asked', async (context) => {
   const metadata = new SimMetadata(realEnv);
+  const port = await freePorts([0, 1]);
   const leading = await startTestPm(context, {}, metadata.connect(realEnv));
   await eventually('leading', () => leading.leadership.isLeading);
   const other = await startTestPm(context, {}, metadata.connect(realEnv));
   await eventually('following', () => other.leadership.otherLeader !== undefined);
-  const { body } = await ask(other, '/board/api/overview');
-  assert.deepEqual(JSON.parse(body), {
-    leader: leading.address,
-    leadingBoard: `http://127.0.0.1:${leading.httpPort}/board/`,
+  startTestNodes(context, ['node-1', 'node-2', 'node-3'], { pms: [leading.address] });
+  await eventually('nodes that are up, which only the leader knows', async () => {
+    const { nodes } = JSON.parse((await ask(other, '/board/api/overview')).body) as Overview;
+    return nodes.filter(({ state }) => state === 'up').length === 3;
   });
+  assert.equal((await ask(other, '/board/api/nothing')).status, 404);
+
+  const apart = new SimMetadata(realEnv);
+  const advertise = `127.0.0.1:${port}`;
+  const unreached = await startTestPm(context, { advertise }, apart.connect(realEnv));
+  await eventually('leading', () => unreached.leadership.isLeading);
+  const cutOff = await startTestPm(context, {}, apart.connect(realEnv));
+  await eventually('following', () => cutOff.leadership.otherLeader !== undefined);
+  const { body } = await ask(cutOff, '/board/api/overview');
+  assert.deepEqual(JSON.parse(body), { leader: advertise, leadingBoard: '' });
 });

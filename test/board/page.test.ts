@@ -7,6 +7,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { after, before, test } from 'node:test';
 import type { Browser } from 'playwright-core';
+import { packageVersion } from '../../src/rpc/package-root.js';
 import { TalusCluster } from '../cluster/talus-cluster.js';
 import { missingBrowser, openBoard, PHONE, startBrowser } from './browser.js';
 import { BYTES_KEY, SCRIPT_KEY, SHOWN, writeStrangeKeys } from './strange-keys.js';
@@ -34,6 +35,7 @@ test('the first screen says that all is well, and what clients ask for', { skip 
   const page = await openBoard(browser, url, troubles);
   await page.getByRole('heading', { name: 'All is well' }).waitFor();
   await page.getByText('3 nodes, 4 slots').waitFor();
+  await page.getByText(`version ${packageVersion()}`).first().waitFor();
   const client = await cluster.connect();
   const asking = setInterval(() => void client.call('SET', 'greeting', 'hello'), 20);
   await page.getByRole('region', { name: 'Doing now' }).getByText('SET').waitFor();

@@ -1,16 +1,22 @@
 /** `talus init` and `talus join` with all that may be chosen, several on one machine; and what they say where something is in the way. */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
+import type { IncomingMessage } from 'node:http';
+import { request } from 'node:https';
 import { type NetworkInterfaceInfo, tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { json, text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
 import { freePorts } from '../../jepsen-style/ports.js';
 import { machineFiles } from '../../src/cli/machine-folder.js';
 import { outerAddresses } from '../../src/cli/own-address.js';
 import { unitOf } from '../../src/cli/service.js';
-import { packageRoot } from '../../src/rpc/package-root.js';
+import type { Overview, SessionView } from '../../src/pm/board/wire.js';
+import { MEMBER_NAME } from '../../src/rpc/credentials.js';
+import { packageRoot, packageVersion } from '../../src/rpc/package-root.js';
 import { type Outcome, run } from '../cluster/processes.js';
 import { TALUS } from '../cluster/talus-cluster.js';
 import { eventually } from '../pm/real.js';
@@ -78,6 +84,59 @@ test('two machines with all that may be chosen; commands there need no options',
       ['second', 'machine-1', 'zone-1', '127.0.0.1', port + 1],
     ],
   );
+});
+
+/** Asks a machine's board over TLS, and trusts nothing but the cluster's authority. */
+function askBoard(
+  at: number,
+  path: string,
+  headers: Record<string, string> = {},
+  body?: object,
+): Promise<IncomingMessage> {
+  const ca = readFileSync(machineFiles(folderOf('first')).authority);
+  const where = {
+    host: '127.0.0.1',
+    port: port + 501 + at * 2,
+    path: `/board/${path}`,
+    servername: MEMBER_NAME,
+  };
+  return new Promise((resolve, reject) => {
+    request({ ...where, ca, headers, method: body ? 'POST' : 'GET', agent: false }, resolve)
+      .once('error', reject)
+      .end(body && JSON.stringify(body));
+  });
+}
+
+test('status and the board of each machine, over TLS too, show versions, the ends of certificates and missing machines', async () => {
+  const endOf = (name: string): number =>
+    Date.parse(new X509Certificate(readFileSync(machineFiles(folderOf(name)).own)).validTo);
+  const version = packageVersion();
+  const { stdout } = await talus('second', 'status');
+  assert.match(stdout, /2 of 3 copies: add machines[\s\S]*VERSION +CERTIFICATE ENDS/);
+  assert.match(
+    stdout,
+    new RegExp(`second .* ${version} +${new Date(endOf('second')).toISOString().slice(0, 10)}\n`),
+  );
+  const clusterToken = readFileSync(machineFiles(folderOf('first')).token, 'utf8').trim();
+  for (const at of [0, 1]) {
+    const host = `127.0.0.1:${port + 501 + at * 2}`;
+    assert.match(await (await fetch(`http://${host}/board/`)).text(), /<title>Talus/);
+    assert.match(await text(await askBoard(at, '')), /<title>Talus/);
+    assert.equal((await askBoard(at, 'api/overview')).resume().statusCode, 401);
+    const { token } = (await json(await askBoard(at, 'api/session'))) as SessionView;
+    const headers = { origin: `https://${host}`, 'x-talus-board': token };
+    const [set = ''] =
+      (await askBoard(at, 'api/login', headers, { clusterToken })).resume().headers['set-cookie'] ?? [];
+    assert.match(set, /^__Secure-.*; Secure$/);
+    const { nodes, risks } = (await json(
+      await askBoard(at, 'api/overview', { cookie: set.split(';')[0]! }),
+    )) as Overview;
+    assert.deepEqual(
+      nodes.map((node) => [node.name, node.state, node.version, node.certificateEndsMs]),
+      ['first', 'second'].map((name) => [name, 'up', version, endOf(name)]),
+    );
+    assert.ok(risks.some((risk) => risk.text.endsWith('2 of 3 copies: add machines')));
+  }
 });
 
 test('what is in the way is said at once, and nothing is written', async () => {

@@ -40,6 +40,7 @@ const EXAMPLES: Readonly<Record<string, Example>> = {
   // A node is there once it has told something.
   GetActivity: { request: { rowsMax: 3 }, answers: /"name":\s*"node-\d"/ },
   GetBoard: { request: {}, answers: /\/board\// },
+  GetBoardView: { request: { name: 'overview' }, answers: /clusterId/ },
   Rebalance: { request: { dryRun: true }, answers: /^\{/m },
   DrainNode: { request: { node: 'node-4' }, answers: /"kind":\s*"drain"/ },
   ListOperations: { request: {}, answers: /"kind":\s*"drain"/ },

@@ -1,14 +1,14 @@
 /**
  * TLS for clients: certificate and key as the configuration names them, read once at the start.
  */
-import type { TlsOptions } from 'node:tls';
+import type { ShownCertificate } from '../../rpc/tls-beside.js';
 import { readPemFile } from '../../written-by-people.js';
 import type { NodeConfig } from '../world/config.js';
 
 /** Undefined: clients speak plain text. Throws an Error of one line. */
 export function clientTls(
   config: Pick<NodeConfig, 'respTlsCertFile' | 'respTlsKeyFile'>,
-): TlsOptions | undefined {
+): ShownCertificate | undefined {
   const { respTlsCertFile, respTlsKeyFile } = config;
   if (respTlsCertFile === undefined && respTlsKeyFile === undefined) return undefined;
   if (respTlsCertFile === undefined || respTlsKeyFile === undefined) {

@@ -5,6 +5,8 @@
  * cluster. Silence is no answer. So a first node that has lost its disk joins the cluster that is there, or waits for it, and never founds a
  * second one. The other nodes need none of this: they register, as any new node does.
  */
+import { isManagerTable } from '../../cluster/manager-table.js';
+import type { Topology } from '../../cluster/topology.js';
 import { type Env, pause } from '../../env.js';
 import { openProcessFolder } from '../../process.js';
 import { securityOf } from '../../rpc/credentials.js';
@@ -13,6 +15,8 @@ import { type Membership, membershipAt } from '../../rpc/placement-check.js';
 import { nodeFiles } from '../../storage/node-files.js';
 import { systemEnv } from '../../system-env.js';
 import type { NodeConfig } from '../world/config.js';
+import { TOPOLOGY_FILE } from '../world/data-folder.js';
+import { readJson } from '../world/json-files.js';
 import { addressOf } from './admission.js';
 import { foundIn } from './founding.js';
 
@@ -43,6 +47,15 @@ export async function bootstrap(config: NodeConfig, stopped: Promise<void>): Pro
   } finally {
     await folder.close();
   }
+}
+
+/** A line for the log where the folder's cluster has a PM process, which settings for nodes that found a cluster together don't name. */
+export async function bootstrapNotes({ bootstrap, dataDir }: NodeConfig): Promise<readonly string[]> {
+  const topology = bootstrap ? await readJson<Topology>(nodeFiles(dataDir), TOPOLOGY_FILE) : undefined;
+  if (topology === undefined || topology.tables.some(isManagerTable)) return [];
+  return [
+    'this cluster was made with a PM process, which has its metadata: data flows, but nothing can be changed until that PM runs (with Docker: compose.pm.yaml)',
+  ];
 }
 
 /** Asks until the answers decide; `wait` when the process is stopped before. */

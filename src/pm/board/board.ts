@@ -1,10 +1,13 @@
 /**
  * The board: the views and actions of the page that PM serves. sessions.ts decides which requests are allowed, http.ts speaks HTTP.
  *
- * Views are the same for all users, so each is computed once for all of them, and less often the longer it takes.
+ * Views are the same for all users, so each is computed once for all of them, and less often the longer it takes. Only the leading PM has the
+ * nodes' reports: the others get the views from there, so the board is the same at any address.
  */
 import type { Activity } from '../../cluster/activity.js';
 import type { Env } from '../../env.js';
+import type { AdminNode } from '../../rpc/admin-wire.js';
+import { PmError } from '../errors.js';
 import type { Leadership } from '../leader.js';
 import type { Manager } from '../manager.js';
 import { type AdminCalls, HttpError } from './admin-calls.js';
@@ -53,15 +56,30 @@ export class Board {
     this.history.add(nodeId, env.monotonicMs(), activity, manager.catalog.state?.tables ?? []);
   }
 
-  /** Answers JSON. Throws an HttpError or a PmError. */
-  async view(name: string, query: Query, { metadata }: Session): Promise<string> {
+  /** Answers JSON. `query` is that of the URL. Throws an HttpError or a PmError. */
+  async view(name: string, query: string, { metadata }: Session): Promise<string> {
     const leader = this.options.leadership.otherLeader;
-    if (leader !== undefined) return JSON.stringify(await this.elsewhere(leader, metadata));
+    if (leader === undefined) return this.ownView(name, query);
+    try {
+      const answer = await this.options.admin.call('GetBoardView', { name, query }, metadata);
+      return (answer as { readonly json: string }).json;
+    } catch (error) {
+      if (error instanceof HttpError && error.status === 404) throw error;
+      // The leader can't be reached, or is of an earlier version.
+      return JSON.stringify(await this.elsewhere(leader, metadata));
+    }
+  }
+
+  /** A view as this PM sees the cluster, as JSON. Throws a PmError, also where another PM leads. */
+  ownView(name: string, query: string): string {
+    const leader = this.options.leadership.otherLeader;
+    if (leader !== undefined)
+      throw new PmError('UNAVAILABLE', `this PM does not lead, ${leader} does`, leader);
     const key = JSON.stringify([name, query]);
     const nowMs = this.options.env.monotonicMs();
     const kept = this.kept.get(key);
     if (kept !== undefined && nowMs < kept.untilMs) return kept.text;
-    const text = JSON.stringify(this.compute(name, query));
+    const text = JSON.stringify(this.compute(name, Object.fromEntries(new URLSearchParams(query))));
     const tookMs = this.options.env.monotonicMs() - nowMs;
     this.kept.delete(key);
     const forMs = Math.min(KEPT_MS_MAX, Math.max(KEPT_MS, tookMs * KEPT_FACTOR));
@@ -73,8 +91,9 @@ export class Board {
   /** Answers a POST: an action, or a read that carries a password. */
   async ask(name: string, request: object, { metadata }: Session): Promise<object> {
     if (name === 'keys')
-      return this.asked(textsOf<KeysRequest>(request, ['pattern', 'type', 'cursor']), keysOf);
-    if (name === 'value') return this.asked(textsOf<ValueRequest>(request, ['key', 'cursor']), contentOf);
+      return this.asked(textsOf<KeysRequest>(request, ['pattern', 'type', 'cursor']), keysOf, metadata);
+    if (name === 'value')
+      return this.asked(textsOf<ValueRequest>(request, ['key', 'cursor']), contentOf, metadata);
     if (!name.startsWith('do/')) throw new HttpError(404, 'there is no such call');
     const answer = await this.options.admin.act(name.slice('do/'.length), request, metadata);
     // The next overview must show what was just done.
@@ -97,7 +116,7 @@ export class Board {
       case 'commands':
         return commandsOf(manager, this.history, now, Math.max(1, number('minutes', 60)));
       default:
-        throw new HttpError(404, 'there is no such view');
+        throw new PmError('NOT_FOUND', 'there is no such view');
     }
   }
 
@@ -111,9 +130,10 @@ export class Board {
   private async asked<Request extends DataAccess, Page>(
     request: Request,
     look: (node: DataNode, request: Request) => Promise<Page>,
+    metadata: Session['metadata'],
   ): Promise<Page> {
-    const { manager } = this.options;
-    const node = manager.state().nodes.find(({ nodeId }) => manager.nodeRegistry.isAlive(nodeId));
+    const listed = await this.options.admin.call('ListNodes', {}, metadata);
+    const node = (listed as { readonly nodes: readonly AdminNode[] }).nodes.find(({ alive }) => alive);
     if (node === undefined) throw new HttpError(503, 'no node is up');
     try {
       return await look(node, request);

@@ -62,28 +62,20 @@ export class BoardHttp {
       return true;
     }
     if (!pathname.startsWith('/board/')) return false;
-    void this.answer(
-      request,
-      pathname.slice('/board/'.length),
-      Object.fromEntries(new URLSearchParams(query)),
-    )
+    void this.answer(request, pathname.slice('/board/'.length), query)
       .catch((error: unknown) => this.refusal(error))
       .then((answer) => send(response, answer));
     return true;
   }
 
-  private async answer(
-    request: IncomingMessage,
-    path: string,
-    query: Readonly<Record<string, string>>,
-  ): Promise<Answer> {
+  private async answer(request: IncomingMessage, path: string, query: string): Promise<Answer> {
     const refusal = this.sessions.refusal(request);
     if (refusal !== undefined) throw new HttpError(403, refusal);
     const isGet = request.method === 'GET' || request.method === 'HEAD';
     if (!path.startsWith('api/')) return this.file(path === '' ? 'index.html' : path);
     const name = path.slice('api/'.length);
     if (isGet && name === 'session') return json(this.sessions.view(request));
-    if (!isGet && name === 'login') return this.logIn(await bodyOf(request));
+    if (!isGet && name === 'login') return this.logIn(request, await bodyOf(request));
     if (!isGet && name === 'logout')
       return { ...json({}), headers: { 'set-cookie': this.sessions.logOut(request) } };
     const session = this.sessions.of(request);
@@ -93,8 +85,8 @@ export class BoardHttp {
     return json(await this.board.ask(name, await bodyOf(request), session));
   }
 
-  private logIn(request: { readonly clusterToken?: unknown }): Answer {
-    const cookie = this.sessions.logIn(String(request.clusterToken ?? ''));
+  private logIn(head: IncomingMessage, request: { readonly clusterToken?: unknown }): Answer {
+    const cookie = this.sessions.logIn(head, String(request.clusterToken ?? ''));
     if (cookie === undefined) throw new HttpError(401, 'this is not the cluster token');
     return { ...json({}), headers: { 'set-cookie': cookie } };
   }

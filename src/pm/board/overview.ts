@@ -135,6 +135,8 @@ function nodeRow(node: AdminNode, reported: Reported | undefined): NodeRow {
     zone: node.zone,
     machine: node.machine ?? '',
     state: node.alive ? (node.draining ? 'draining' : 'up') : 'down',
+    version: node.version ?? '',
+    certificateEndsMs: node.certificateEndsMs ?? 0,
     leads: node.leaders,
     copies: node.slots ?? 0,
     ...(reported && { now: nodePresent(reported) }),

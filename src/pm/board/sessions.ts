@@ -6,8 +6,9 @@
  *   Host       without a login only this machine's own names are answered, so that no other name can be turned to this address (DNS
  *              rebinding). With one, the cookie belongs to the name that it was given under.
  *   Origin     what changes something must come from a page of this very origin, and bear a token that only such a page can have read.
- *   cookie     SameSite=Strict, out of reach for scripts.
+ *   cookie     SameSite=Strict, out of reach for scripts. One that was given over TLS is never sent without.
  */
+import { TLSSocket } from 'node:tls';
 import { Metadata } from '@grpc/grpc-js';
 import { isLoopback, type Security } from '../../rpc/credentials.js';
 import type { SessionView } from './wire.js';
@@ -33,6 +34,7 @@ export interface Session {
 export interface RequestHead {
   readonly method?: string | undefined;
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
+  readonly socket?: object;
 }
 
 export const TOKEN_HEADER = 'x-talus-board';
@@ -92,18 +94,18 @@ export class Sessions {
   }
 
   /** Answers the cookie to be set; undefined: the token is wrong. */
-  logIn(clusterToken: string): string | undefined {
+  logIn(head: RequestHead, clusterToken: string): string | undefined {
     const metadata = metadataOf(clusterToken);
     if (metadata === undefined || this.isOpen() || !this.options.security.admits(metadata)) return undefined;
     const id = this.options.secret();
     this.sessions.set(id, { token: this.options.secret(), metadata, usedMs: this.options.monotonicMs() });
     if (this.sessions.size > SESSIONS_MAX) this.sessions.delete(this.sessions.keys().next().value!);
-    return `${this.cookieName}=${id}; Path=/board; HttpOnly; SameSite=Strict`;
+    return this.cookie(head, id);
   }
 
   logOut(head: RequestHead): string {
     this.sessions.delete(this.idOf(head));
-    return `${this.cookieName}=; Path=/board; HttpOnly; SameSite=Strict; Max-Age=0`;
+    return `${this.cookie(head, '')}; Max-Age=0`;
   }
 
   /** True when the cluster has no token: every caller is admitted then, which only client certificates make safe. */
@@ -111,14 +113,23 @@ export class Sessions {
     return this.options.security.admits(new Metadata());
   }
 
-  private get cookieName(): string {
-    return `talus-board-${this.options.port()}`;
+  private cookie(head: RequestHead, id: string): string {
+    return `${this.cookieName(head)}=${id}; Path=/board; HttpOnly; SameSite=Strict${isOverTls(head) ? '; Secure' : ''}`;
+  }
+
+  /** Browsers let no page without TLS replace a secure cookie, so the two have different names. */
+  private cookieName(head: RequestHead): string {
+    return `${isOverTls(head) ? '__Secure-' : ''}talus-board-${this.options.port()}`;
   }
 
   private idOf(head: RequestHead): string {
     const cookies = (one(head, 'cookie') ?? '').split(/; */);
-    return cookies.find((cookie) => cookie.startsWith(`${this.cookieName}=`))?.split('=')[1] ?? '';
+    return cookies.find((cookie) => cookie.startsWith(`${this.cookieName(head)}=`))?.split('=')[1] ?? '';
   }
+}
+
+function isOverTls({ socket }: RequestHead): boolean {
+  return socket instanceof TLSSocket;
 }
 
 function one({ headers }: RequestHead, name: string): string | undefined {

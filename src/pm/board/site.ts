@@ -37,6 +37,15 @@ export interface BoardSite {
   httpPort: number;
 }
 
+interface ViewRequest {
+  readonly name: string;
+  readonly query: string;
+}
+
+interface ViewResponse {
+  readonly json: string;
+}
+
 const SECRET_BYTES = 24;
 
 export function boardSite(options: SiteOptions): BoardSite {
@@ -46,6 +55,11 @@ export function boardSite(options: SiteOptions): BoardSite {
   const handlers = {
     ...options.handlers,
     GetBoard: calls.unary('GetBoard', READ, () => ({ url: url() })),
+    GetBoardView: calls.unary(
+      'GetBoardView',
+      READ,
+      ({ name, query }: ViewRequest): ViewResponse => ({ json: board.ownView(name, query) }),
+    ),
     GetActivity: calls.unary('GetActivity', READ, ({ rowsMax }: { readonly rowsMax: number }) =>
       activityOf(manager, board.history, { monotonicMs: env.monotonicMs() }, rowsMax),
     ),

@@ -51,6 +51,10 @@ export interface NodeRow {
   readonly zone: string;
   readonly machine: string;
   readonly state: 'up' | 'down' | 'draining';
+  /** Empty until the node has reported. */
+  readonly version: string;
+  /** Wall clock; 0: the node has no certificate, or has not reported. */
+  readonly certificateEndsMs: number;
   /** Slots that the node leads, and slots of which it has a copy. */
   readonly leads: number;
   readonly copies: number;

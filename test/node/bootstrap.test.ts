@@ -1,0 +1,52 @@
+/** When the first node of several that are started alike founds a cluster. The whole way is in test/deploy/containers.long.ts. */
+import assert from 'node:assert/strict';
+import { readdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { freePorts } from '../../jepsen-style/ports.js';
+import { runNodeProcess } from '../../src/cli/node-process.js';
+import { bootstrap, bootstrapNotes, verdictOn } from '../../src/node/disk/bootstrap.js';
+import { nodeConfigSchema } from '../../src/node/world/config.js';
+import { IDENTITY_FILE, TOPOLOGY_FILE } from '../../src/node/world/data-folder.js';
+import { startTestPm } from '../pm/cluster.js';
+import { eventually, temporaryFolder } from '../pm/real.js';
+
+test('only the answers of all others found a cluster, and one member is enough to join', () => {
+  const [fresh, member] = [{ state: 'new' }, { state: 'member' }] as const;
+  const silent = { state: 'unknown', address: 'node-3:9300', why: 'refused' } as const;
+  assert.equal(verdictOn([]), 'found');
+  assert.equal(verdictOn([fresh, fresh]), 'found');
+  assert.equal(verdictOn([fresh, silent]), 'wait');
+  assert.equal(verdictOn([fresh, member]), 'join');
+  assert.equal(verdictOn([silent, member]), 'join');
+});
+
+test('a first node founds nothing beside a cluster, nor while another is silent, and can be stopped meanwhile', async (context) => {
+  const pm = await startTestPm(context);
+  await eventually('leading', () => pm.leadership.isLeading);
+  const managerPort = await freePorts([0, 1]);
+  const outcomeWith = async (others: readonly string[], stopped = new Promise<void>(() => {})) => {
+    const dataDir = await temporaryFolder(context);
+    const settings = { dataDir, manager: true, bootstrap: true, managerPort };
+    const config = nodeConfigSchema.parse({ ...settings, pm: [`127.0.0.1:${managerPort}`, ...others] });
+    const mayStart = await bootstrap(config, stopped);
+    return { mayStart, isFounded: readdirSync(dataDir).includes(IDENTITY_FILE) };
+  };
+  const silent = `127.0.0.1:${managerPort + 1}`;
+  assert.deepEqual(await outcomeWith([]), { mayStart: true, isFounded: true });
+  assert.deepEqual(await outcomeWith([silent, pm.address]), { mayStart: true, isFounded: false });
+  assert.deepEqual(await outcomeWith([silent], Promise.resolve()), { mayStart: false, isFounded: false });
+});
+
+test('the log says so where the folder is that of a cluster with a PM process', async (context) => {
+  const dataDir = await temporaryFolder(context);
+  const config = nodeConfigSchema.parse({ dataDir, manager: true, bootstrap: true, pm: ['127.0.0.1:9300'] });
+  assert.deepEqual(await bootstrapNotes(config), []);
+  await bootstrap(config, new Promise(() => {}));
+  assert.deepEqual(await bootstrapNotes(config), []);
+  writeFileSync(join(dataDir, TOPOLOGY_FILE), JSON.stringify({ tables: [{ name: 'default' }] }));
+  assert.match((await bootstrapNotes(config)).join(), /made with a PM process/);
+});
+
+test('bootstrap without the manager is refused', () =>
+  assert.rejects(runNodeProcess(nodeConfigSchema.parse({ bootstrap: true })), /set manager to true/));
