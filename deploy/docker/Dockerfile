@@ -23,9 +23,9 @@ WORKDIR /var/lib/talus
 VOLUME /var/lib/talus
 EXPOSE 9221 9321 9421 9621 9300 9301
 
-# A node answers on 9621, PM on 9301, and a container runs one of them.
+# A node answers on 9621, PM on 9301, which is asked only where no node runs.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=60s CMD ["node", "-e", \
-  "Promise.any([9621, 9301].map((port) => fetch(`http://127.0.0.1:${port}/readyz`))).then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"]
+  "const ask = (port) => fetch(`http://127.0.0.1:${port}/readyz`); ask(9621).catch(() => ask(9301)).then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"]
 
 # No shell stands between: SIGTERM reaches the process, which drains.
 ENTRYPOINT ["talus"]

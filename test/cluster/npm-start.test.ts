@@ -1,59 +1,77 @@
-/** A cluster that npm runs ends with npm, whichever signal that gets: the signal itself reaches no more than npm's shell. */
+/**
+ * `npm start`: the nodes of a new cluster carry PM, and a folder keeps the way in which it was made. A cluster that npm runs ends with npm,
+ * whichever signal that gets: the signal itself reaches no more than npm's shell. The README's own lines run in test/deploy/first-screen.long.ts.
+ */
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
+import { type ChildProcess, spawn } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { freePorts } from '../../jepsen-style/ports.js';
-import { packageRoot } from '../../jepsen-style/processes.js';
+import { isManagerCarried } from '../../src/cli/start-folder.js';
 import { eventually, temporaryFolder } from '../pm/real.js';
+import { writePackage } from './npm-package.js';
 import { processesNaming } from './processes.js';
-import { TALUS } from './talus-cluster.js';
 
-/** A package of its own, so that no build runs: with the project's way to start, and the command where npx finds it. */
-async function packageFolder(context: TestContext): Promise<string> {
-  const folder = await temporaryFolder(context);
-  const own = JSON.parse(await readFile(join(packageRoot(), 'package.json'), 'utf8')) as {
-    scripts: { start: string };
-  };
-  const scripts = {
-    start: own.scripts.start.replace('node bin/prepare.js', 'true').replace('bin/talus.js', TALUS),
-  };
-  await writeFile(join(folder, 'package.json'), JSON.stringify({ name: 'shop', version: '1.0.0', scripts }));
-  await mkdir(join(folder, 'node_modules', '.bin'), { recursive: true });
-  await symlink(TALUS, join(folder, 'node_modules', '.bin', 'talus'));
-  return folder;
+/** Runs the command for one node, until it says `ready`. */
+async function started(
+  context: TestContext,
+  command: string,
+): Promise<{ npm: ChildProcess; folder: string }> {
+  const folder = await writePackage(await temporaryFolder(context));
+  const port = await freePorts([0, 100, 200, 400, 600, 601]);
+  const options = [
+    '--nodes',
+    '1',
+    '--port',
+    port,
+    '--pm-port',
+    port + 600,
+    '--data-dir',
+    join(folder, 'data'),
+  ];
+  const [program = '', ...words] = [...command.split(' '), ...options.map(String)];
+  const npm = spawn(program, words, { cwd: folder, stdio: ['ignore', 'pipe', 'inherit'] });
+  context.after(() => {
+    for (const pid of processesNaming(folder)) process.kill(pid, 'SIGKILL');
+  });
+  let said = '';
+  for await (const chunk of npm.stdout) {
+    said += String(chunk);
+    if (/: ready$/m.test(said)) break;
+  }
+  assert.match(said, /: ready$/m);
+  return { npm, folder };
 }
 
-for (const [signal, command] of [
-  ['SIGINT', 'npm start --'],
-  ['SIGHUP', 'npm start --'],
-  ['SIGTERM', 'npx --no-install talus start'],
+for (const [signal, command, hasPm] of [
+  ['SIGINT', 'npm start --', false],
+  ['SIGHUP', 'npm start -- --metadata embedded', true],
+  ['SIGTERM', 'npx --no-install talus start', true],
 ] as const)
-  test(`${signal} for ${command.slice(0, 3)} stops the cluster`, async (context) => {
-    const folder = await packageFolder(context);
-    const port = await freePorts([0, 100, 200, 400, 600, 601]);
-    const options = [
-      '--nodes',
-      '1',
-      '--port',
-      port,
-      '--pm-port',
-      port + 600,
-      '--data-dir',
-      join(folder, 'data'),
-    ];
-    const [program = '', ...words] = [...command.split(' '), ...options.map(String)];
-    const npm = spawn(program, words, { cwd: folder, stdio: ['ignore', 'pipe', 'inherit'] });
-    context.after(() => {
-      for (const pid of processesNaming(folder)) process.kill(pid, 'SIGKILL');
-    });
-    let said = '';
-    for await (const chunk of npm.stdout) {
-      said += String(chunk);
-      if (/: ready$/m.test(said)) break;
-    }
-    assert.ok(processesNaming(folder).length >= 3, said);
+  test(`${command} runs ${hasPm ? 'a' : 'no'} PM process, and ${signal} stops the cluster`, async (context) => {
+    const { npm, folder } = await started(context, command);
+    const data = join(folder, 'data');
+    assert.equal(existsSync(join(data, 'pm-1', 'pid')), hasPm);
+    assert.equal(processesNaming(join(data, 'pm-1')).length, hasPm ? 1 : 0);
+    assert.equal(processesNaming(join(data, 'node-1')).length, 1);
     npm.kill(signal);
     await eventually('all processes have ended', () => processesNaming(folder).length === 0);
+    for (const manager of [true, false])
+      assert.equal(isManagerCarried(data, { manager }), !hasPm, 'the next start keeps the way');
+    if (!hasPm)
+      assert.throws(() => isManagerCarried(data, { manager: true, metadata: 'embedded' }), /carry PM/);
   });
+
+test('a folder keeps its way after a start that was cut short, and when its PM has lost its own', async (context) => {
+  const folderWith = async (file: string, text: string): Promise<string> => {
+    const folder = await temporaryFolder(context);
+    await mkdir(join(folder, 'node-2'));
+    await writeFile(join(folder, 'node-2', file), text);
+    return folder;
+  };
+  const cutShort = await folderWith('node.yaml', 'bootstrap: true\npm: [127.0.0.1:9300]\n');
+  assert.equal(isManagerCarried(cutShort, { manager: false }), true);
+  assert.equal(isManagerCarried(await folderWith('identity.json', '{}'), { manager: true }), false);
+});

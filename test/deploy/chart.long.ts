@@ -9,7 +9,10 @@ import type { z } from 'zod';
 import { loadConfig } from '../../src/config.js';
 import { nodeConfigSchema } from '../../src/node/world/config.js';
 import { pmConfigSchema } from '../../src/pm/config.js';
-import { type KubernetesObject, lint, render } from './helm.js';
+import { ownManagerAddress } from '../../src/rpc/manager-addresses.js';
+import { temporaryFolder } from '../pm/real.js';
+import { type KubernetesObject, lint, releasedChart, render, renderChart, renderIn } from './helm.js';
+import { serveObjects } from './kubernetes-api.js';
 
 interface Variable {
   readonly name: string;
@@ -54,8 +57,72 @@ const fieldsOf = (pod: string): Readonly<Record<string, string>> => ({
 
 test('Helm finds nothing to say about the chart', lint);
 
+const WITH_PM = ['shop-talus-node', 'shop-talus-pm'];
+const WITHOUT_PM = ['shop-talus-node'];
+
+test('the nodes carry the manager, with the settings that were given for PM, and the first knows itself', () => {
+  const objects = render(
+    'pm.config.default-table-slots=8',
+    'pm.config.balance-leaders=false',
+    'pm.config.bootstrap-nodes=2',
+    'pm.config.port=9300',
+    'node.config.replace-after-seconds=0',
+    'pm.config.replace-after-seconds=60',
+  );
+  assert.deepEqual(setsIn(objects), WITHOUT_PM);
+  const node = configOf(nodeConfigSchema, objects, 'shop-talus-node');
+  assert.ok(node.manager && node.bootstrap);
+  assert.deepEqual([node.pm.length, node.pm[0]], [3, ownManagerAddress(node)]);
+  assert.deepEqual(
+    [node.defaultTableSlots, node.balanceLeaders, node.replaceAfterSeconds, node.port],
+    [8, false, 0, 9221],
+  );
+});
+
+test('more nodes are all asked before a cluster is founded, and restart none that runs', () => {
+  const [three, five] = [render(), render('node.replicas=5')];
+  assert.equal(configOf(nodeConfigSchema, five, 'shop-talus-node').pm.length, 5);
+  assert.deepEqual(setOf(five, 'shop-talus-node').template, setOf(three, 'shop-talus-node').template);
+});
+
+test('an upgrade of a release of the released chart changes none of its objects', async (context) => {
+  const chart = releasedChart(await temporaryFolder(context));
+  if (chart === undefined) return context.skip('the history does not reach the release');
+  for (const values of [
+    [],
+    ['pm.replicas=2', 'pm.config.metadata=etcd://etcd:2379', 'tls.clusterSecret=own'],
+  ]) {
+    const installed = renderChart(chart, values);
+    const cluster = await serveObjects(context, installed);
+    assert.deepEqual(await renderIn(cluster, ...values), installed);
+    await assert.rejects(
+      renderIn(cluster, ...values, 'pm.enabled=false'),
+      /metadata of this release is with its PM/,
+    );
+  }
+  // As tools render it that don't ask the cluster.
+  assert.deepEqual(render('auth.existingSecret=own'), renderChart(chart, ['auth.existingSecret=own']));
+});
+
+test('a release without PM stays so, and one that is installed again finds the volume of its PM', async (context) => {
+  const own = { apiVersion: 'v1', kind: 'Secret', metadata: { name: 'own' }, spec: {} };
+  const volume = { ...own, kind: 'PersistentVolumeClaim', metadata: { name: 'data-shop-talus-pm-0' } };
+  const empty = await serveObjects(context, [own]);
+  assert.deepEqual(setsIn(await renderIn(empty, 'auth.existingSecret=own')), WITHOUT_PM);
+  assert.deepEqual(setsIn(render('auth.existingSecret=own', 'pm.enabled=false')), WITHOUT_PM);
+  assert.deepEqual(setsIn(await renderIn(await serveObjects(context, [volume]))), WITH_PM);
+  const installed = render();
+  const carried = await serveObjects(context, [...installed, volume]);
+  assert.deepEqual(await renderIn(carried), installed);
+  await assert.rejects(
+    renderIn(carried, 'pm.config.metadata=etcd://etcd:2379'),
+    /nodes of this release carry it/,
+  );
+  assert.throws(() => render('pm.enabled=maybe'), /expected true, false or null/);
+});
+
 test('nodes and PM understand what their pods are started with, and find each other', () => {
-  const objects = render();
+  const objects = render('pm.enabled=true');
   const nodes = setOf(objects, 'shop-talus-node');
   const pm = setOf(objects, 'shop-talus-pm');
   const node = configOf(nodeConfigSchema, objects, 'shop-talus-node');
@@ -69,36 +136,40 @@ test('nodes and PM understand what their pods are started with, and find each ot
 });
 
 test('pods of a release called talus are spared the variables that Kubernetes derives from its Services', () => {
-  for (const { spec } of render().filter(({ kind }) => kind === 'StatefulSet')) {
+  for (const { spec } of render('pm.enabled=true').filter(({ kind }) => kind === 'StatefulSet')) {
     const { podManagementPolicy, template } = spec as unknown as StatefulSetSpec;
     assert.equal(template.spec.enableServiceLinks, false);
     assert.equal(podManagementPolicy, 'Parallel');
   }
 });
 
-test('every name that a pod uses is there', () => {
-  const objects = render('tls.clusterSecret=own', 'tls.clientSecret=clients');
-  const services = objects.filter(({ kind }) => kind === 'Service');
-  for (const { spec } of objects.filter(({ kind }) => kind === 'StatefulSet')) {
-    const { serviceName, template, volumeClaimTemplates } = spec as unknown as StatefulSetSpec;
-    assert.ok(
-      services.some(
-        ({ metadata, spec: { clusterIP } }) => metadata.name === serviceName && clusterIP === 'None',
-      ),
+for (const hasPm of [false, true])
+  test(`every name that a pod uses is there, ${hasPm ? 'with' : 'without'} PM`, () => {
+    const objects = render(`pm.enabled=${hasPm}`, 'tls.clusterSecret=own', 'tls.clientSecret=clients');
+    const services = objects.filter(({ kind }) => kind === 'Service');
+    for (const { spec } of objects.filter(({ kind }) => kind === 'StatefulSet')) {
+      const { serviceName, template, volumeClaimTemplates } = spec as unknown as StatefulSetSpec;
+      assert.ok(
+        services.some(
+          ({ metadata, spec: { clusterIP } }) => metadata.name === serviceName && clusterIP === 'None',
+        ),
+      );
+      const [container] = template.spec.containers;
+      const volumes = [
+        ...template.spec.volumes.map(({ name }) => name),
+        ...volumeClaimTemplates.map(({ metadata }) => metadata.name),
+      ];
+      assert.deepEqual(container.volumeMounts.map(({ name }) => name).sort(), volumes.sort());
+      assert.equal(container.readinessProbe.httpGet.path, '/readyz');
+      assert.equal(container.livenessProbe.httpGet.path, '/healthz');
+      assert.ok(container.ports.some(({ name }) => name === container.readinessProbe.httpGet.port));
+    }
+    const { respTlsCertFile, tlsCaFile } = configOf(nodeConfigSchema, objects, 'shop-talus-node');
+    assert.deepEqual(
+      [respTlsCertFile, tlsCaFile],
+      ['/etc/talus/client-tls/tls.crt', '/etc/talus/tls/ca.crt'],
     );
-    const [container] = template.spec.containers;
-    const volumes = [
-      ...template.spec.volumes.map(({ name }) => name),
-      ...volumeClaimTemplates.map(({ metadata }) => metadata.name),
-    ];
-    assert.deepEqual(container.volumeMounts.map(({ name }) => name).sort(), volumes.sort());
-    assert.equal(container.readinessProbe.httpGet.path, '/readyz');
-    assert.equal(container.livenessProbe.httpGet.path, '/healthz');
-    assert.ok(container.ports.some(({ name }) => name === container.readinessProbe.httpGet.port));
-  }
-  const { respTlsCertFile, tlsCaFile } = configOf(nodeConfigSchema, objects, 'shop-talus-node');
-  assert.deepEqual([respTlsCertFile, tlsCaFile], ['/etc/talus/client-tls/tls.crt', '/etc/talus/tls/ca.crt']);
-});
+  });
 
 test('Kubernetes waits longer than the nodes drain, whatever is set', () => {
   const spec = setOf(render('node.config.drain-timeout-ms=90000'), 'shop-talus-node').template.spec;
@@ -111,6 +182,10 @@ test('several PMs are all told to the nodes, and refused without etcd', () => {
   assert.throws(() => render('pm.replicas=2'), /share metadata in etcd/);
   assert.throws(() => render('node.spread=maybe'), /expected required, preferred or none/);
 });
+
+function setsIn(objects: readonly KubernetesObject[]): readonly string[] {
+  return objects.filter(({ kind }) => kind === 'StatefulSet').map(({ metadata }) => metadata.name);
+}
 
 function setOf(objects: readonly KubernetesObject[], name: string): StatefulSetSpec {
   const found = objects.find(({ kind, metadata }) => kind === 'StatefulSet' && metadata.name === name);

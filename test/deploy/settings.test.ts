@@ -12,6 +12,7 @@ import { environmentName, loadConfig } from '../../src/config.js';
 import { portsOf } from '../../src/node/disk/admission.js';
 import { type NodeConfig, nodeConfigSchema } from '../../src/node/world/config.js';
 import { pmConfigSchema } from '../../src/pm/config.js';
+import { ownManagerAddress } from '../../src/rpc/manager-addresses.js';
 import { packageRoot, packageVersion } from '../../src/rpc/package-root.js';
 
 const DEPLOY = join(packageRoot(), 'deploy');
@@ -58,18 +59,30 @@ interface Service {
   readonly stop_grace_period: string;
 }
 
-test('the containers of the compose file understand their settings, and find each other', () => {
-  const compose = parse(read('docker', 'compose.yaml'), { merge: true }) as {
-    services: Record<string, Service>;
-  };
-  const { pm, ...nodes } = compose.services;
-  const envOf = (service: Service): Record<string, string> =>
-    Object.fromEntries(
-      Object.entries(service.environment).map(([name, value]) => [
-        name,
-        String(value).replace(/^\$\{.*\}$/, 'secret'),
-      ]),
-    );
+function servicesIn(file: string): Readonly<Record<string, Service>> {
+  return (parse(read('docker', file), { merge: true }) as { services: Record<string, Service> }).services;
+}
+
+function envOf({ environment }: Service): Record<string, string> {
+  const filled = (value: string | number): string => String(value).replace(/^\$\{.*\}$/, 'secret');
+  return Object.fromEntries(Object.entries(environment).map(([name, value]) => [name, filled(value)]));
+}
+
+test('the containers of the compose file understand their settings, and name each other as they name themselves', () => {
+  const services = Object.entries(servicesIn('compose.yaml'));
+  const managers = services.map(([name]) => `${name}:${pmPort}`);
+  for (const [at, [name, service]] of services.entries()) {
+    const config = loadConfig(nodeConfigSchema, { env: envOf(service) });
+    assert.deepEqual([config.name, ownManagerAddress(config), config.pm], [name, managers[at], managers]);
+    assert.ok(config.manager && config.bootstrap);
+    assert.ok(Number.parseInt(service.stop_grace_period, 10) * 1000 >= stopMs(config));
+    assert.match(service.ports![0]!, new RegExp(`^\\d+:${ports.resp}$`));
+    assert.equal(service.image, `talus:${packageVersion()}`);
+  }
+});
+
+test('the containers of the compose file with a PM understand their settings, and find each other', () => {
+  const { pm, ...nodes } = servicesIn('compose.pm.yaml');
   const pmConfig = loadConfig(pmConfigSchema, { env: envOf(pm!) });
   assert.deepEqual(pm!.command, ['pm']);
   assert.equal(pmConfig.advertise, `pm:${pmPort}`);
@@ -87,8 +100,16 @@ test('the image says which ports there are, and asks for the health of either pr
   const image = read('docker', 'Dockerfile');
   const exposed = /^EXPOSE (.*)$/m.exec(image)![1]!.split(' ').map(Number);
   assert.deepEqual(exposed, [ports.resp, ports.cluster, ports.peer, ports.http, pmPort, pmPort + 1]);
-  assert.ok(image.includes(`[${ports.http}, ${pmPort + 1}]`), 'HEALTHCHECK');
+  assert.ok(image.includes(`ask(${ports.http}).catch(() => ask(${pmPort + 1}))`), 'HEALTHCHECK');
   assert.ok(image.includes(`--tag talus:${packageVersion()}`), 'the line that builds it');
+});
+
+test('the image is built from all folders that the build reads', () => {
+  const { scripts } = JSON.parse(read('..', 'package.json')) as { scripts: Record<string, string> };
+  const bundled = [...scripts['build:board']!.matchAll(/ (\w+)\/[\w.]+/g)].map(([, folder]) => folder);
+  const copied = read('docker', 'Dockerfile.dockerignore').split('\n');
+  assert.ok(bundled.length > 0);
+  for (const folder of ['bin', 'src', 'proto', ...bundled]) assert.ok(copied.includes(`!${folder}`), folder);
 });
 
 test("the chart's values are settings, and its version is the package's", () => {

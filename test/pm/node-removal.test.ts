@@ -227,3 +227,23 @@ test('a node that stays away has its replicas made anew by itself, but not while
   await pass(5);
   assert.ok(!isWished(2));
 });
+
+test('a node that is started again without its disk gets the copies of the lost one at once; another at its address does not', async () => {
+  for (const [name, isReplaced] of [
+    ['b', true],
+    ['other', false],
+  ] as const) {
+    const cluster = await clusterOf(['a', 'b', 'c'], 600_000);
+    kill(cluster, 2);
+    cluster.nodes.push(await cluster.world.node(cluster.pm, 'empty', 7010, { name }));
+    for (let second = 0; second < 5; second++) {
+      report(cluster);
+      await cluster.world.clock.pass(1000);
+    }
+    assert.equal(
+      groupsOf(cluster).every((group) => desiredNodeIds(group).includes(4)),
+      isReplaced,
+      name,
+    );
+  }
+});

@@ -28,6 +28,8 @@ export interface WorldPm {
 }
 
 interface MoreOfNode {
+  /** Its key, by default. */
+  readonly name?: string;
   readonly machine?: string;
   /** Of the first release, by default. */
   readonly featureLevel?: number;

@@ -1,4 +1,4 @@
-# Three nodes and a placement manager (PM). How to install it: docs/install.md. What the settings below `config` mean: docs/settings.md.
+# Three nodes that carry the placement manager (PM). How to install it: docs/install.md. What the settings below `config` mean: docs/settings.md.
 
 image:
   # As built from deploy/docker/Dockerfile; no registry has it for you.
@@ -15,7 +15,7 @@ auth:
   existingSecret: ''
 
 # Mutual TLS between all processes, and TLS for clients: Secrets as cert-manager makes them, with `tls.crt`, `tls.key` and, for the first, `ca.crt`.
-# That certificate is for *.<release>-nodes.<namespace>.svc.<domain> and *.<release>-pm.<namespace>.svc.<domain>.
+# That certificate is for *.<release>-nodes.<namespace>.svc.<domain> and, where PM has pods, *.<release>-pm.<namespace>.svc.<domain>.
 tls:
   clusterSecret: ''
   clientSecret: ''
@@ -56,6 +56,10 @@ node:
   annotations: {}
 
 pm:
+  # Whether PM has pods of its own. null: a release stays as it was installed, and a new one has none, unless `replicas` or `config.metadata` below
+  # ask for them. Tools that render the chart without asking the cluster can't see how it was installed: with `auth.existingSecret` null means
+  # true for them, so set false for a new release. Without such pods only `config` counts, and goes to the nodes.
+  enabled: null
   # More than one needs etcd: one of them leads.
   replicas: 1
   # Any key of PM's settings, `metadata: etcd://etcd-0:2379,etcd-1:2379,etcd-2:2379/talus` for example.

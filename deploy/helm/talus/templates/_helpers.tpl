@@ -21,6 +21,48 @@ app.kubernetes.io/managed-by: {{ .root.Release.Service }}
 helm.sh/chart: {{ .root.Chart.Name }}-{{ .root.Chart.Version }}
 {{- end }}
 
+{{/*
+"true" where PM has pods of its own; empty where the nodes carry it. A release stays as it was installed, since its metadata lies in the one
+place or in the other.
+*/}}
+{{- define "talus.hasPm" -}}
+{{- $name := include "talus.name" . -}}
+{{- $installed := (lookup "v1" "ConfigMap" .Release.Namespace $name).data | default dict -}}
+{{- $hadPm := hasKey $installed "pm.yaml" -}}
+{{- $isAskedFor := or (gt (int .Values.pm.replicas) 1) (ne (.Values.pm.config.metadata | default "embedded") "embedded") -}}
+{{- if kindIs "bool" .Values.pm.enabled -}}
+  {{- if .Values.pm.enabled -}}
+    true
+  {{- else if and $hadPm (not (fromYaml (index $installed "node.yaml")).manager) -}}
+    {{- fail "pm.enabled: the metadata of this release is with its PM, and its nodes carry no manager: leave pm.enabled out" -}}
+  {{- end -}}
+{{- else if not (kindIs "invalid" .Values.pm.enabled) -}}
+  {{- fail (printf "pm.enabled: %q is not valid, expected true, false or null" (toString .Values.pm.enabled)) -}}
+{{- else if $installed -}}
+  {{- if $hadPm -}}
+    true
+  {{- else if $isAskedFor -}}
+    {{- fail "pm.replicas and pm.config.metadata are for PM's own pods, and the nodes of this release carry it: leave them out, or set pm.enabled" -}}
+  {{- end -}}
+{{- else if or $isAskedFor (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-pm-0" $name)) -}}
+  true
+{{- else if .Values.auth.existingSecret -}}
+  {{- /* Without even this Secret in sight the chart is rendered outside of the cluster, perhaps for a release that has a PM. */ -}}
+  {{- if not (lookup "v1" "Secret" .Release.Namespace .Values.auth.existingSecret) -}}
+    true
+  {{- end -}}
+{{- end -}}
+{{- end }}
+
+{{/* The managers of all nodes, by the stable names of their pods. */}}
+{{- define "talus.managers" -}}
+{{- $name := include "talus.name" . -}}
+pm:
+{{- range $at := until (int .Values.node.replicas) }}
+  - {{ $name }}-node-{{ $at }}.{{ $name }}-nodes.{{ $.Release.Namespace }}.svc.{{ $.Values.clusterDomain }}:9300
+{{- end }}
+{{- end }}
+
 {{/* Where nodes find each PM: the stable names of its pods. */}}
 {{- define "talus.pmAddresses" -}}
 {{- $name := include "talus.name" . -}}
@@ -36,7 +78,18 @@ helm.sh/chart: {{ .root.Chart.Name }}-{{ .root.Chart.Version }}
 {{- $_ := set $own "resp-tls-cert-file" "/etc/talus/client-tls/tls.crt" -}}
 {{- $_ := set $own "resp-tls-key-file" "/etc/talus/client-tls/tls.key" -}}
 {{- end -}}
+{{- if include "talus.hasPm" . -}}
 {{- toYaml (merge $own .Values.node.config) }}
+{{- else -}}
+{{- $carried := dict "manager" true "bootstrap" true "default-table-password-file" "/etc/talus/secret/default-password" -}}
+{{- /* What the manager does is set by the same keys in nodes. These others are for PM's own process. */ -}}
+{{- $managing := omit .Values.pm.config "host" "port" "http-port" "advertise" "metadata" "etcd-username" "etcd-password-file" "bootstrap-nodes" "log-level" -}}
+{{- /* Not by `merge`, which takes 0 and false for missing. */ -}}
+{{- range $layer := list (omit .Values.node.config "pm") $carried $own -}}
+{{- range $key, $value := $layer }}{{ $_ := set $managing $key $value }}{{ end -}}
+{{- end -}}
+{{- toYaml $managing }}
+{{- end }}
 {{- end }}
 
 {{- define "talus.pmConfig" -}}

@@ -1,5 +1,6 @@
 {{- $name := include "talus.name" . }}
 {{- $part := dict "root" . "component" "node" "own" .Values.node }}
+{{- $hasPm := include "talus.hasPm" . }}
 {{- $config := fromYaml (include "talus.nodeConfig" .) }}
 {{- $drainSeconds := div (add (index $config "drain-notice-ms" | default 1000) (index $config "drain-timeout-ms" | default 5000)) 1000 }}
 {{- if not (has .Values.node.spread (list "required" "preferred" "none")) }}
@@ -18,6 +19,10 @@ spec:
   ports:
     - { name: peer, port: 9421, targetPort: peer }
     - { name: http, port: 9621, targetPort: http }
+    {{- if not $hasPm }}
+    - { name: manager, port: 9300, targetPort: manager }
+    - { name: board, port: 9301, targetPort: board }
+    {{- end }}
 ---
 # For clients.
 apiVersion: v1
@@ -102,8 +107,10 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: TALUS_ADVERTISE_HOST
               value: $(TALUS_NAME).{{ $name }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+            {{- if $hasPm }}
             - name: TALUS_PM
               value: {{ include "talus.pmAddresses" . }}
+            {{- end }}
             {{- if ne .Values.node.spread "none" }}
             - name: TALUS_MACHINE
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
@@ -118,6 +125,10 @@ spec:
             - { name: cluster, containerPort: 9321 }
             - { name: peer, containerPort: 9421 }
             - { name: http, containerPort: 9621 }
+            {{- if not $hasPm }}
+            - { name: manager, containerPort: 9300 }
+            - { name: board, containerPort: 9301 }
+            {{- end }}
           # A node reads its log before it answers, which takes as long as the disk needs. Nobody is helped by another beginning.
           startupProbe:
             httpGet: { path: /healthz, port: http }

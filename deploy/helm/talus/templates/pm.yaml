@@ -1,3 +1,4 @@
+{{- if include "talus.hasPm" . }}
 {{- $name := include "talus.name" . }}
 {{- $part := dict "root" . "component" "pm" "own" .Values.pm }}
 {{- if and (gt (int .Values.pm.replicas) 1) (eq (.Values.pm.config.metadata | default "embedded") "embedded") }}
@@ -60,3 +61,4 @@ spec:
           {{- include "talus.container" $part | nindent 10 }}
       volumes:
         {{- include "talus.volumes" . | nindent 8 }}
+{{- end }}

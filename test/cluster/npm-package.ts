@@ -1,0 +1,20 @@
+/** A package of its own, so that no build runs: with the project's way to start, and its commands where npx finds them. */
+import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { packageRoot } from '../../jepsen-style/processes.js';
+import { TALUS } from './talus-cluster.js';
+
+export async function writePackage(folder: string): Promise<string> {
+  const own = JSON.parse(await readFile(join(packageRoot(), 'package.json'), 'utf8')) as {
+    scripts: { start: string };
+  };
+  const scripts = {
+    start: own.scripts.start.replace('node bin/prepare.js', 'true').replace('bin/talus.js', TALUS),
+  };
+  await writeFile(join(folder, 'package.json'), JSON.stringify({ name: 'shop', version: '1.0.0', scripts }));
+  const commands = join(folder, 'node_modules', '.bin');
+  await mkdir(commands, { recursive: true });
+  await symlink(TALUS, join(commands, 'talus'));
+  await symlink(join(packageRoot(), 'node_modules', '.bin', 'buf'), join(commands, 'buf'));
+  return folder;
+}

@@ -1,0 +1,144 @@
+/** What containers.long.ts runs in namespaces of its own: see there. */
+import assert from 'node:assert/strict';
+import type { ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { RespClient } from '../../jepsen-style/resp-client.js';
+import { Namespaces } from '../cluster/namespaces.js';
+import { TALUS } from '../cluster/talus-cluster.js';
+import { charted, composed } from './containers.js';
+import { end, Machine, makeNetwork } from './machines.js';
+
+const PATIENCE_MS = 90_000;
+const KEYS = 20;
+
+interface Status {
+  readonly clusterId: string;
+  readonly risks: readonly object[];
+  readonly nodes: readonly { readonly name: string; readonly alive: boolean; readonly slots: number }[];
+}
+
+const { containers, files, password, status } = process.argv[2] === 'chart' ? charted() : composed();
+assert.equal(containers.length, 3, 'three nodes, and nothing else');
+const home = makeNetwork([]);
+const network = Namespaces.create(containers.length, '10.0.0');
+const machines = containers.map(({ name }, at) => new Machine(home, name, network.prefix(at + 1)));
+process.on('exit', () => {
+  network.remove();
+  for (const { disk } of machines) rmSync(disk, { recursive: true, force: true, maxRetries: 5 });
+});
+const hosts = containers.map(({ dnsName }, at) => `${network.hostOf(at + 1)} ${dnsName}\n`).join('');
+const names = { '/etc/hosts': `127.0.0.1 localhost\n${hosts}`, '/etc/resolv.conf': 'nameserver 127.0.0.1\n' };
+for (const [path, content] of Object.entries({ ...names, ...files })) {
+  mkdirSync(dirname(path), { recursive: true });
+  // A link would lead out of this test's own /etc.
+  rmSync(path, { force: true });
+  writeFileSync(path, content);
+}
+
+const running: ChildProcess[] = [];
+const logs = containers.map(() => '');
+
+/** As the image runs it: in the volume, with the container's variables alone. */
+function talus(at: number, words: readonly string[]): ChildProcess {
+  const command = `cd /var/lib/talus && exec ${process.execPath} ${TALUS} ${words.join(' ')}`;
+  return machines[at]!.start(command, { PATH: process.env.PATH, ...containers[at]!.env }, 'pipe');
+}
+
+function start(at: number): void {
+  logs[at] = '';
+  running[at] = talus(at, containers[at]!.args);
+  running[at].stderr!.on('data', (chunk) => {
+    logs[at] += chunk;
+  });
+}
+
+async function loseVolume(at: number): Promise<void> {
+  await end(running[at]!, 'SIGKILL');
+  const { disk } = machines[at]!;
+  for (const name of readdirSync(disk)) rmSync(join(disk, name), { recursive: true });
+}
+
+async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
+  const startedAtMs = Date.now();
+  for (; Date.now() < startedAtMs + PATIENCE_MS; await sleep(250))
+    if (await holds()) return console.log(`${what}: after ${Date.now() - startedAtMs} ms`);
+  assert.fail(`never: ${what}\n${logs.map((log) => log.slice(-1500)).join('\n')}`);
+}
+
+async function statusIn(at: number): Promise<Status | undefined> {
+  const child = talus(at, [...status, '--json']);
+  const [said, [code]] = await Promise.all([text(child.stdout!), once(child, 'close')]);
+  console.log(said.slice(0, 1500));
+  return code === 0 ? JSON.parse(said) : undefined;
+}
+
+const isReady = (at: number): Promise<boolean> =>
+  fetch(`http://${network.hostOf(at + 1)}:9621/readyz`).then(
+    ({ ok }) => ok,
+    () => false,
+  );
+
+const areAllReady = async (): Promise<boolean> => (await Promise.all([0, 1, 2].map(isReady))).every(Boolean);
+
+async function withClient(at: number, use: (client: RespClient) => Promise<void>): Promise<void> {
+  const client = await RespClient.connect({ host: network.hostOf(at + 1), port: 9221 }, PATIENCE_MS);
+  assert.equal((await client.call('AUTH', password)).kind, 'ok');
+  await use(client);
+  client.close();
+}
+
+/** The same cluster has all its copies on living nodes again, and this node answers for all keys. */
+async function untilWhole(at: number): Promise<void> {
+  await until('all are ready', areAllReady);
+  await until(`${containers[at]!.name} has its copies again`, async () => {
+    const now = await statusIn(at);
+    if (now === undefined) return false;
+    assert.equal(now.clusterId, clusterId);
+    return now.risks.length === 0 && now.nodes.every(({ alive, slots }) => slots === (alive ? 2 : 0));
+  });
+  await withClient(at, async (client) => {
+    for (let key = 0; key < KEYS; key++)
+      assert.deepEqual(await client.call('GET', `${key}`), {
+        kind: 'ok',
+        reply: { kind: 'bulk', text: `${key}` },
+      });
+  });
+}
+
+// --- nothing is founded before all are there ----------------------------------------------------------------
+
+start(0);
+start(1);
+const third = `no answer from ${containers[2]!.dnsName}:9300"`;
+await until('the first waits for the third', () => logs[0]!.includes(third));
+assert.doesNotMatch(logs[0]!, /cluster founded/);
+start(2);
+await until('all are ready', areAllReady);
+const { clusterId } = (await statusIn(0))!;
+await withClient(1, async (client) => {
+  for (let key = 0; key < KEYS; key++)
+    assert.equal((await client.call('SET', `${key}`, `${key}`)).kind, 'ok');
+});
+
+// --- each loses its volume in turn, the first as soon as all are ready --------------------------------------
+
+for (const at of [0, 1, 2]) {
+  await loseVolume(at);
+  start(at);
+  await untilWhole(at);
+}
+
+// --- the first loses it while the others are down: their silence founds nothing -----------------------------
+
+await Promise.all([loseVolume(0), end(running[1]!, 'SIGKILL'), end(running[2]!, 'SIGKILL')]);
+start(0);
+await until('the first waits', () => logs[0]!.includes('no answer from'));
+start(1);
+start(2);
+await untilWhole(0);
+assert.doesNotMatch(logs[0]!, /cluster founded/);
+process.exit(0);

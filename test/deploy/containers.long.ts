@@ -1,0 +1,16 @@
+/**
+ * The compose file and the Helm chart without Docker and Kubernetes: each container's command, variables and files are given to a process, which
+ * has an address, a name and a volume of its own. The nodes found one cluster, and no lost volume makes a second one.
+ */
+import test from 'node:test';
+import { whyNoNamespaces } from '../cluster/namespaces.js';
+import { runApart } from './apart.js';
+
+const PROGRAM = new URL('containers-main.js', import.meta.url);
+
+for (const source of ['compose', 'chart'])
+  test(
+    `${source}: three nodes found one cluster, and each may lose its volume`,
+    { skip: whyNoNamespaces(false) },
+    () => runApart(PROGRAM, source),
+  );

@@ -1,0 +1,96 @@
+/** What first-screen.long.ts runs in namespaces of its own: see there. Its argument, if any, is the released program. */
+import assert from 'node:assert/strict';
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Overview } from '../../src/pm/board/wire.js';
+import { packageRoot } from '../../src/rpc/package-root.js';
+import { writePackage } from '../cluster/npm-package.js';
+import { eventually } from '../pm/real.js';
+import { end } from './machines.js';
+
+execFileSync('ip', ['link', 'set', 'lo', 'up']);
+const folder = await writePackage(mkdtempSync(join(tmpdir(), 'talus-first-screen-')));
+process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
+
+function shell(command: string): string {
+  const said = execFileSync('bash', ['-ec', command], { cwd: folder, encoding: 'utf8' });
+  console.log(`$ ${command}\n${said}`);
+  return said;
+}
+
+function start(command: string): Promise<ChildProcess> {
+  const startedAtMs = Date.now();
+  const child = spawn('bash', ['-c', command], {
+    cwd: folder,
+    detached: true,
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  return new Promise((resolve, reject) => {
+    let said = '';
+    child.stdout.on('data', (chunk) => {
+      said += chunk;
+      if (!said.endsWith(': ready\n')) return;
+      console.log(`$ ${command} (${Date.now() - startedAtMs} ms)\n${said}`);
+      resolve(child);
+    });
+    child.once('close', (code) => reject(new Error(`${command} ended with ${code}: ${said}`)));
+  });
+}
+
+/** Each command of the page, with what it is shown to print. */
+async function followPage(page: string): Promise<string> {
+  let all = '';
+  for (const [, command = '', shown = ''] of page.matchAll(/^\$ (.*)\n((?:[^$`\n].*\n)*)/gm)) {
+    // Into a pipe redis-cli prints bare values, unless it is told otherwise.
+    const said = shell(command.replace(/^redis-cli/, 'redis-cli --no-raw'));
+    if (shown !== '') assert.equal(said, shown);
+    // What is on its way to a node in the moment of its death is `UNCERTAIN`, and nobody types that fast.
+    if (command.startsWith('kill')) await sleep(1000);
+    all += said;
+  }
+  return all;
+}
+
+async function firstScreen(): Promise<void> {
+  const readme = readFileSync(join(packageRoot(), 'README.md'), 'utf8');
+  const page = readme.slice(0, readme.indexOf('**On several machines**'));
+  const cluster = await start('npm start');
+  assert.equal(existsSync(join(folder, 'data', 'pm-1')), false);
+  const said = await followPage(page);
+  for (const expected of [/node-2 .* is down/, /AdminService\/GetCluster/, /"leaderNodeId"/])
+    assert.match(said, expected);
+  const [board] = /http:\S+\/board\//.exec(page)!;
+  assert.match(await (await fetch(board)).text(), /<title>Talus/);
+  const { nodes } = (await (await fetch(`${board}api/overview`)).json()) as Overview;
+  assert.deepEqual(
+    nodes.map(({ state }) => state),
+    ['up', 'down', 'up'],
+  );
+  await end(cluster);
+
+  await start('npm start');
+  shell('kill -9 $(cat data/node-1/pid)');
+  await eventually('the others manage', () =>
+    /node-1 .* down [\s\S]*every slot has a leader/.test(shell('npx talus status')),
+  );
+  assert.match(shell('npx talus table create orders'), /orders created/);
+  assert.equal(shell('redis-cli -p 9222 get greeting'), 'hello\n');
+}
+
+async function releasedFolder(program: string): Promise<void> {
+  const released = await start(`exec node ${program} start`);
+  shell('redis-cli -p 9221 set greeting hello');
+  const clusterId = (): string => JSON.parse(shell('npx talus status --json')).clusterId;
+  const before = clusterId();
+  await end(released);
+  await start('npm start');
+  assert.equal(clusterId(), before);
+  assert.match(shell('tr "\\0" " " < /proc/$(cat data/pm-1/pid)/cmdline'), / pm --config /);
+  assert.equal(shell('redis-cli -p 9223 get greeting'), 'hello\n');
+}
+
+await (process.argv[2] === undefined ? firstScreen() : releasedFolder(process.argv[2]));
+process.exit(0);

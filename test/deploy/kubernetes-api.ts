@@ -1,0 +1,70 @@
+/**
+ * As much of Kubernetes' API, on loopback, as Helm needs to look objects up while it renders a chart: which kinds there are, and objects by name.
+ */
+import { once } from 'node:events';
+import { writeFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import type { TestContext } from 'node:test';
+import { temporaryFolder } from '../pm/real.js';
+import type { KubernetesObject } from './helm.js';
+
+const KINDS: Readonly<Record<string, readonly string[]>> = {
+  v1: ['ConfigMap', 'PersistentVolumeClaim', 'Secret', 'Service'],
+  'apps/v1': ['StatefulSet'],
+  'policy/v1': ['PodDisruptionBudget'],
+};
+
+/** Helm marks what it installs with these, and refuses to change objects without them. */
+const OWNER = { 'meta.helm.sh/release-name': 'shop', 'meta.helm.sh/release-namespace': 'data' };
+
+const pluralOf = (kind: string): string => `${kind.toLowerCase()}s`;
+
+/** Serves `objects` in namespace `data`. Resolves with the path of a kubeconfig file that leads to it. */
+export async function serveObjects(
+  context: TestContext,
+  objects: readonly KubernetesObject[],
+): Promise<string> {
+  const answers = new Map<string, object>([...discovery()]);
+  for (const object of objects)
+    answers.set(`/api/v1/namespaces/data/${pluralOf(object.kind)}/${object.metadata.name}`, {
+      ...object,
+      metadata: { ...object.metadata, annotations: OWNER },
+    });
+  const server = createServer((request, response) => {
+    const answer = answers.get(request.url!.split('?')[0]!);
+    const missing = { kind: 'Status', apiVersion: 'v1', status: 'Failure', reason: 'NotFound', code: 404 };
+    response.writeHead(answer === undefined ? 404 : 200, { 'content-type': 'application/json' });
+    response.end(JSON.stringify(answer ?? missing));
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  context.after(() => server.close());
+  const path = join(await temporaryFolder(context), 'kubeconfig');
+  const config = {
+    ...{ apiVersion: 'v1', kind: 'Config', 'current-context': 'test' },
+    clusters: [
+      { name: 'test', cluster: { server: `http://127.0.0.1:${(server.address() as AddressInfo).port}` } },
+    ],
+    contexts: [{ name: 'test', context: { cluster: 'test' } }],
+  };
+  await writeFile(path, JSON.stringify(config), { mode: 0o600 });
+  return path;
+}
+
+function* discovery(): Iterable<readonly [string, object]> {
+  yield ['/version', { major: '1', minor: '33', gitVersion: 'v1.33.0' }];
+  yield ['/api', { kind: 'APIVersions', versions: ['v1'] }];
+  const groups = ['apps', 'policy'].map((name) => {
+    const version = { groupVersion: `${name}/v1`, version: 'v1' };
+    return { name, versions: [version], preferredVersion: version };
+  });
+  yield ['/apis', { kind: 'APIGroupList', apiVersion: 'v1', groups }];
+  for (const [groupVersion, kinds] of Object.entries(KINDS)) {
+    const resources = kinds.map((kind) => ({ name: pluralOf(kind), kind, namespaced: true, verbs: ['get'] }));
+    yield [
+      `/${groupVersion === 'v1' ? 'api' : 'apis'}/${groupVersion}`,
+      { kind: 'APIResourceList', groupVersion, resources },
+    ];
+  }
+}
