@@ -165,9 +165,10 @@ export class Raft implements RaftCore {
     this.sequence++;
     const entries = log.takeUnsaved(this.sequence);
     const { messages, messagesAfterSave, reads, loads, snapshotsWanted, forgottenIndex } = outbox.take();
-    const brings = { entries: entries.length > 0, messagesAfterSave };
-    const { hardState, mustSync } = this.saves.take(this.sequence, brings);
     const committed = log.takeCommitted();
+    const committedConfiguration = committed.some(({ kind }) => kind === 'configuration');
+    const brings = { entries: entries.length > 0, messagesAfterSave, committedConfiguration };
+    const { hardState, mustSync } = this.saves.take(this.sequence, brings);
     return {
       hardState,
       mustSync,

@@ -5,6 +5,9 @@
  * The driver (slot/pump.ts) makes them durable, and sends messagesAfterSave when its Ready's records are. A Ready without records
  * would have nothing to wait for. But its messages may tell of a vote that an earlier Ready is still writing: then the hard state
  * is written once more. The binlog keeps the order, so when this record is durable, the vote before it is, too.
+ *
+ * The commit index is a hint, and waits for the next entries, except when it has passed a configuration entry: a member that restarted without
+ * it would go by the configuration before, and need the votes of members that are gone.
  */
 import type { HardState, Message } from './message.js';
 import type { State } from './state.js';
@@ -37,12 +40,17 @@ export class Saves {
   /** The part of a Ready that concerns the hard state. */
   take(
     sequence: number,
-    brings: { readonly entries: boolean; readonly messagesAfterSave: readonly Message[] },
+    brings: {
+      readonly entries: boolean;
+      readonly messagesAfterSave: readonly Message[];
+      readonly committedConfiguration: boolean;
+    },
   ): { readonly hardState: HardState | undefined; readonly mustSync: boolean } {
     const binding = this.bindingChanged;
     const synced = binding || brings.entries;
-    const barrier =
-      !synced && brings.messagesAfterSave.length > 0 && this.leansOnUnsaved(brings.messagesAfterSave);
+    const leans =
+      brings.messagesAfterSave.length > 0 && !synced && this.leansOnUnsaved(brings.messagesAfterSave);
+    const barrier = leans || brings.committedConfiguration;
     const hardState = barrier || this.changed ? this.current : undefined;
     if (binding) this.bindingSequence = sequence;
     if (hardState !== undefined) this.handed = hardState;

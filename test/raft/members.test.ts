@@ -1,9 +1,10 @@
 /** Changes of configuration, learners, removed members, snapshots. README.md says which test tells which story. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { encodeMembershipStep } from '../../src/raft/membership.js';
 import type { Entry, Message } from '../../src/raft/message.js';
-import { core, entry, noChange } from './core.js';
-import { Network, plain } from './network.js';
+import { append, core, entry, noChange } from './core.js';
+import { Network, operationsOf, plain } from './network.js';
 
 test('one configuration change at a time, and none before the term has a committed entry', () => {
   const network = new Network(3);
@@ -112,6 +113,18 @@ test('those who remain need nobody who is gone once a later change is on their d
   assert.deepEqual(proven.status.configuration.voters, [1]);
   proven.campaign(0);
   assert.equal(proven.status.role, 'leader');
+});
+
+test('a follower saves that a change is committed, though no entry follows: after a restart it needs no member that is gone', () => {
+  const data = encodeMembershipStep({ kind: 'simple', operations: operationsOf('r3') });
+  const follower = core({}, [entry(1, 1, 'a'), { ...entry(2, 1), kind: 'configuration', data }]);
+  const hears = (commit: number) => {
+    follower.step(append([], [2, 1], commit), 0);
+    const { mustSync, hardState } = follower.ready()!;
+    return [mustSync, hardState?.commit];
+  };
+  assert.deepEqual(hears(1), [false, 1]);
+  assert.deepEqual(hears(2), [true, 2]);
 });
 
 test('a removed leader hands over only when all that it took is committed: nobody would tell it later', () => {
