@@ -47,16 +47,15 @@ export function balanceLeaders(
 ): ReadonlyMap<number, number> {
   const board = new Board(groups, movesMax);
   const byTable = grouped(groups, ({ tableId }) => tableId);
-  for (const tableId of board.tableIds()) {
-    const counts = board.countsOf(tableId);
-    const movable = byTable.get(tableId)!;
-    while (board.improve(movable, counts, () => true)) {}
-  }
-  while (board.improve(groups, board.overall, (group, to) => board.keepsTableEven(group, to))) {}
+  for (const tableId of board.tableIds())
+    board.even(byTable.get(tableId)!, board.countsOf(tableId), () => true);
+  board.even(groups, board.overall, (group, to) => board.keepsTableEven(group, to));
   return board.moves();
 }
 
 type Counts = Map<number, number>;
+
+type Allowed = (group: GroupLeadership, to: number) => boolean;
 
 interface Edge {
   readonly group: GroupLeadership;
@@ -94,27 +93,33 @@ class Board {
     return this.byTable.get(tableId)!;
   }
 
-  /** Moves along one path that makes `counts` more even; false when there is none. */
-  improve(
-    movable: readonly GroupLeadership[],
-    counts: Counts,
-    allowed: (group: GroupLeadership, to: number) => boolean,
-  ): boolean {
-    if (this.movesLeft <= 0) return false;
+  /** Makes `counts` as even as moves of these groups can. */
+  even(movable: readonly GroupLeadership[], counts: Counts, allowed: Allowed): void {
+    const led = new Map([...counts.keys()].map((nodeId) => [nodeId, new Set<GroupLeadership>()]));
+    for (const group of movable) led.get(this.leaderOf.get(group.groupId)!)!.add(group);
+    const edgesOf = (from: number): readonly Edge[] => this.edges(from, led.get(from)!, allowed);
+    for (let path = this.nextPath(counts, edgesOf); path !== undefined; path = this.nextPath(counts, edgesOf))
+      for (const { group, to } of path) {
+        led.get(this.leaderOf.get(group.groupId)!)!.delete(group);
+        led.get(to)!.add(group);
+        this.move(group, to);
+      }
+  }
+
+  /** A path that makes `counts` more even; undefined when there is none. */
+  private nextPath(counts: Counts, edgesOf: (from: number) => readonly Edge[]): readonly Edge[] | undefined {
+    if (this.movesLeft <= 0) return undefined;
     // The node that leads most gives up groups first.
     const sources = [...counts.keys()].sort((a, b) => counts.get(b)! - counts.get(a)! || a - b);
-    if (sources.length === 0 || counts.get(sources[0]!)! - counts.get(sources.at(-1)!)! < 2) return false;
-    const edges = this.edges(movable, allowed);
+    if (sources.length === 0 || counts.get(sources[0]!)! - counts.get(sources.at(-1)!)! < 2) return undefined;
     // What was reached from a fuller node in vain leads no emptier one anywhere, either.
     const reached = new Set<number>();
     for (const source of sources) {
       if (reached.has(source)) continue;
-      const path = shortestPath(edges, source, counts, reached);
-      if (path === undefined) continue;
-      for (const { group, to } of path) this.move(group, to);
-      return true;
+      const path = shortestPath(edgesOf, source, counts, reached);
+      if (path !== undefined) return path;
     }
-    return false;
+    return undefined;
   }
 
   /** True when the table's spread does not grow by moving `group`. */
@@ -128,16 +133,10 @@ class Board {
     return new Map(moved.map((group) => [group.groupId, this.leaderOf.get(group.groupId)!]));
   }
 
-  /** One group for each pair of nodes is enough. A group that has moved already is preferred: it costs no further transfer. */
-  private edges(
-    movable: readonly GroupLeadership[],
-    allowed: (group: GroupLeadership, to: number) => boolean,
-  ): ReadonlyMap<number, ReadonlyMap<number, Edge>> {
-    const edges = new Map<number, Map<number, Edge>>();
-    for (const group of movable) {
-      const from = this.leaderOf.get(group.groupId)!;
-      const out = edges.get(from) ?? new Map<number, Edge>();
-      edges.set(from, out);
+  /** Edges that leave a node, sorted by their ends. One group for each is enough. A group that has moved already is preferred: it costs no further transfer. */
+  private edges(from: number, led: Iterable<GroupLeadership>, allowed: Allowed): readonly Edge[] {
+    const out = new Map<number, Edge>();
+    for (const group of led) {
       for (const to of group.targetNodeIds) {
         if (to === from || !allowed(group, to)) continue;
         const known = out.get(to);
@@ -146,7 +145,7 @@ class Board {
         }
       }
     }
-    return edges;
+    return [...out.values()].sort((a, b) => a.to - b.to);
   }
 
   private hasMoved(group: GroupLeadership): boolean {
@@ -169,7 +168,7 @@ class Board {
  * that leads fewest, so that nothing is moved twice; then the one to the smaller id.
  */
 function shortestPath(
-  edges: ReadonlyMap<number, ReadonlyMap<number, Edge>>,
+  edgesOf: (from: number) => readonly Edge[],
   source: number,
   counts: Counts,
   reached: Set<number>,
@@ -177,10 +176,7 @@ function shortestPath(
   reached.add(source);
   let level: readonly (readonly Edge[])[] = [[]];
   while (level.length > 0) {
-    const next = level.flatMap((path) => {
-      const out = [...(edges.get(path.at(-1)?.to ?? source)?.values() ?? [])];
-      return out.sort((a, b) => a.to - b.to).map((edge) => [...path, edge]);
-    });
+    const next = level.flatMap((path) => edgesOf(path.at(-1)?.to ?? source).map((edge) => [...path, edge]));
     level = next.filter((path) => !reached.has(endOf(path)) && reached.add(endOf(path)));
     const goals = level.filter((path) => counts.get(endOf(path))! <= counts.get(source)! - 2);
     if (goals.length > 0) {

@@ -107,17 +107,21 @@ function pickSet(candidates: readonly Candidate[], size: number): readonly numbe
 
 /** Whether `one` goes better with the members than `other`. Candidates come in order of id, so a tie keeps the smaller one. */
 export function isBetter(one: Candidate, other: Candidate, members: readonly Candidate[]): boolean {
-  const count = (matches: (member: Candidate) => boolean): number => members.filter(matches).length;
-  const onMachineOf = (candidate: Candidate): number =>
-    count((m) => candidate.machine !== undefined && m.machine === candidate.machine && m !== candidate);
-  const machines = onMachineOf(one) - onMachineOf(other);
+  let [machines, zones, hosts] = [0, 0, 0];
+  for (const member of members) {
+    machines += Number(sharesMachine(one, member)) - Number(sharesMachine(other, member));
+    zones += Number(member.zone === one.zone) - Number(member.zone === other.zone);
+    hosts += Number(member.host === one.host) - Number(member.host === other.host);
+  }
   if (machines !== 0) return machines < 0;
-  const zones = count((m) => m.zone === one.zone) - count((m) => m.zone === other.zone);
   if (zones !== 0) return zones < 0;
-  const hosts = count((m) => m.host === one.host) - count((m) => m.host === other.host);
   if (hosts !== 0) return hosts < 0;
   if (one.load !== other.load) return one.load < other.load;
   return setsSharedWith(one, members) < setsSharedWith(other, members);
+}
+
+function sharesMachine(candidate: Candidate, member: Candidate): boolean {
+  return candidate.machine !== undefined && member.machine === candidate.machine && member !== candidate;
 }
 
 function setsSharedWith(candidate: Candidate, members: readonly Candidate[]): number {

@@ -12,8 +12,10 @@
  */
 
 import { invariant } from '../assert.js';
-import type { TableInfo } from '../cluster/topology.js';
+
+import type { GroupInfo, TableInfo } from '../cluster/topology.js';
 import { pushAll } from '../lists.js';
+
 import { decodeGroupRow, encodeGroupRow, type GroupRow } from './group-row.js';
 import type { StoreRecord, StoreWrite } from './store.js';
 
@@ -58,24 +60,39 @@ export function tableDeletes(table: TableInfo): readonly StoreWrite[] {
 
 /** Sorted by id. */
 export function decodeTables(records: readonly StoreRecord[]): readonly TableInfo[] {
-  const byKey = new Map(records.map(({ key, value }) => [key, value]));
-  const decode = (value: string): TableInfo => {
-    const stored = JSON.parse(value) as StoredTable;
-    const rows = stored.groups.length > 0 ? stored.groups : rowsInParts(stored.tableId, byKey);
-    return { ...stored, groups: rows.map(decodeGroupRow) };
+  const byKey = new Map(records.map((record) => [record.key, record]));
+  const decode = (record: StoreRecord): TableInfo => {
+    const table = decodeOwn(record);
+    return table.groups.length > 0 ? table : { ...table, groups: groupsInParts(table.tableId, byKey) };
   };
   return records
     .filter(({ key }) => key.startsWith(TABLE_PREFIX))
-    .map(({ value }) => decode(value))
+    .map(decode)
     .sort((a, b) => a.tableId - b.tableId);
 }
 
-function rowsInParts(tableId: number, byKey: ReadonlyMap<string, string>): readonly GroupRow[] {
-  const rows: GroupRow[] = [];
+const decodeOwn = once((value): TableInfo => {
+  const stored = JSON.parse(value) as StoredTable;
+  return { ...stored, groups: stored.groups.map(decodeGroupRow) };
+});
+
+const decodePart = once((value) => (JSON.parse(value) as readonly GroupRow[]).map(decodeGroupRow));
+
+/** Every PM reads all records again after each change, and most are the same objects as before: these are not decoded again. */
+function once<T>(decode: (value: string) => T): (record: StoreRecord) => T {
+  const decoded = new WeakMap<StoreRecord, T>();
+  return (record) => {
+    if (!decoded.has(record)) decoded.set(record, decode(record.value));
+    return decoded.get(record)!;
+  };
+}
+
+function groupsInParts(tableId: number, byKey: ReadonlyMap<string, StoreRecord>): readonly GroupInfo[] {
+  const groups: GroupInfo[] = [];
   for (let part = 0; ; part++) {
-    const value = byKey.get(partKey(tableId, part));
-    if (value === undefined) return rows;
-    pushAll(rows, JSON.parse(value) as readonly GroupRow[]);
+    const record = byKey.get(partKey(tableId, part));
+    if (record === undefined) return groups;
+    pushAll(groups, decodePart(record));
   }
 }
 
