@@ -134,6 +134,8 @@ export class World {
     await this.wait('the cluster to come up', startMsMax, () => this.allLed());
     const { asyncTable } = this.scenario;
     if (asyncTable === undefined) return;
+    // Where nodes carry the manager, it leads a moment after its slot has a leader.
+    await this.wait('a manager', startMsMax, () => this.placement.pm !== undefined);
     const { slots, replicas } = asyncTable;
     const desired = { name: ASYNC_TABLE, slots, replicas, mode: 'async' } as const;
     this.placement.pm!.manager.createTable(desired).catch((why) => this.scheduler.fail(why));
