@@ -105,7 +105,7 @@ export function managersOf(config: NodeConfig): readonly string[] {
   return [...new Set([...own, ...managerAddresses(knownNodes(dataDir)), ...pm])];
 }
 
-/** The nodes in this node's copy of the topology. Empty before it has joined. */
+/** The nodes in this node's copy of the topology, as last written whole. Empty before it has joined. */
 function knownNodes(folder: string): readonly NodeInfo[] {
   try {
     return (JSON.parse(readFileSync(join(folder, TOPOLOGY_FILE), 'utf8')) as Topology).nodes;

@@ -11,7 +11,7 @@
  *   4  a group that lost its majority may go on with one member, alone
  *   5  slots may be split and merged
  *   6  RESTORE reads values of Redis 8.6 to 8.10; slots tell whether what a unit has read is still so; filters and
- *      sketches; JSON documents
+ *      sketches; JSON documents; a change of the topology leaves out the starts of slots that stay
  */
 export const FEATURE_LEVEL = 6;
 
@@ -33,6 +33,8 @@ export const DOCUMENTS_LEVEL = 6;
 export const UNLOGGED_READS_LEVEL = 6;
 /** Nodes below it have no filters and sketches. */
 export const FILTERS_LEVEL = 6;
+/** Nodes below it need all `starts` of a table with each change of it. */
+export const KEPT_STARTS_LEVEL = 6;
 /** Nodes below it don't take the mark of a traced request. */
 export const TRACES_LEVEL = 4;
 /** Nodes below it ignore users, and let every client do everything. */

@@ -2,6 +2,8 @@
  * The difference between two topologies, so that each node gets some bytes and not a hundred thousand slots when one copy moves. Pure:
  * `withChange(before, changeBetween(before, after))` is `after`.
  */
+import { grouped } from '../grouped.js';
+import { FIRST_LEVEL, KEPT_STARTS_LEVEL } from './features.js';
 import type { GroupInfo, NodeInfo, TableInfo, Topology, UserInfo } from './topology.js';
 
 export interface TopologyChange {
@@ -14,6 +16,8 @@ export interface TopologyChange {
   readonly goneNodeIds: readonly number[];
   /** Tables that are new, or have changed in more than single groups. Without groups: these are as before. */
   readonly tables: readonly TableInfo[];
+  /** Ids of the `tables` whose `starts` hold only the new ones. Absent: none. */
+  readonly keptStartsTableIds?: readonly number[];
   readonly goneTableIds: readonly number[];
   readonly groups: readonly GroupChange[];
   /** The whole list, here and below; absent: as before. */
@@ -22,7 +26,7 @@ export interface TopologyChange {
   readonly users?: readonly UserInfo[];
 }
 
-/** A change to a group of a table that was there before. */
+/** A changed group, or that of a new last slot, in a table that was there before. */
 export interface GroupChange {
   readonly tableId: number;
   readonly slot: number;
@@ -35,15 +39,22 @@ export function changeBetween(before: Topology, after: Topology): TopologyChange
   const tables = new Map(before.tables.map((table) => [table.tableId, table]));
   const nodes = new Map(before.nodes.map((node) => [node.nodeId, node]));
   const lists = LISTS.filter((name) => !isSame(before[name] ?? [], after[name] ?? []));
+  const changed = after.tables.filter((table) => table !== tables.get(table.tableId));
+  const mayKeepStarts = (after.featureLevel ?? FIRST_LEVEL) >= KEPT_STARTS_LEVEL;
+  const entries = changed.flatMap((table) => tableChange(tables.get(table.tableId), table, mayKeepStarts));
+  const keptStartsTableIds = entries
+    .filter(({ keepsStarts }) => keepsStarts)
+    .map(({ table }) => table.tableId);
   return {
     fromEpoch: before.epoch,
     epoch: after.epoch,
     ...(after.featureLevel !== undefined && { featureLevel: after.featureLevel }),
     nodes: after.nodes.filter((node) => !isSame(node, nodes.get(node.nodeId))),
     goneNodeIds: missing(nodes.keys(), new Set(after.nodes.map(({ nodeId }) => nodeId))),
-    tables: after.tables.flatMap((table) => tableChange(tables.get(table.tableId), table)),
+    tables: entries.map(({ table }) => table),
+    ...(keptStartsTableIds.length > 0 && { keptStartsTableIds }),
     goneTableIds: missing(tables.keys(), new Set(after.tables.map(({ tableId }) => tableId))),
-    groups: after.tables.flatMap((table) => groupChanges(tables.get(table.tableId), table)),
+    groups: changed.flatMap((table) => groupChanges(tables.get(table.tableId), table)),
     ...Object.fromEntries(lists.map((name) => [name, after[name] ?? []])),
   };
 }
@@ -61,43 +72,70 @@ export function withChange(before: Topology, change: TopologyChange): Topology {
   };
 }
 
-function tableChange(before: TableInfo | undefined, after: TableInfo): readonly TableInfo[] {
-  if (!hasSlotsOf(before, after)) return [after];
-  const settings = { ...after, groups: [] };
-  return isSame({ ...before, groups: [] }, settings) ? [] : [settings];
+/** Slots whose group is another object than before. Groups that have not changed are the same object, mostly. */
+export function differingSlots(before: readonly GroupInfo[], after: readonly GroupInfo[]): readonly number[] {
+  const slots: number[] = [];
+  if (before === after) return slots;
+  for (let slot = 0; slot < after.length; slot++) if (after[slot] !== before[slot]) slots.push(slot);
+  return slots;
+}
+
+function tableChange(
+  before: TableInfo | undefined,
+  after: TableInfo,
+  mayKeepStarts: boolean,
+): readonly { readonly table: TableInfo; readonly keepsStarts: boolean }[] {
+  if (!hasSlotsOf(before, after)) return [{ table: after, keepsStarts: false }];
+  const added = addedStarts(before, after);
+  const isSameStarts = before.starts === after.starts || added?.length === 0;
+  const settings = settingsOf(after);
+  if (isSameStarts && isSame(settingsOf(before), settings)) return [];
+  if (!mayKeepStarts || added === undefined) return [{ table: { ...after, groups: [] }, keepsStarts: false }];
+  return [{ table: { ...settings, ...(added.length > 0 && { starts: added }) }, keepsStarts: true }];
+}
+
+function settingsOf({ starts: _starts, ...table }: TableInfo): TableInfo {
+  return { ...table, groups: [] };
+}
+
+/** Undefined unless the table has all starts that it had, in their places. */
+function addedStarts({ starts: before }: TableInfo, { starts: after }: TableInfo): TableInfo['starts'] {
+  if (before === undefined || after === undefined) return undefined;
+  const isKept = before === after || before.every((start, slot) => start === after[slot]);
+  return isKept ? after.slice(before.length) : undefined;
 }
 
 function groupChanges(before: TableInfo | undefined, after: TableInfo): readonly GroupChange[] {
-  if (before === after || !hasSlotsOf(before, after)) return [];
-  const { tableId } = after;
-  return after.groups.flatMap((group, slot) =>
-    isSame(group, before.groups[slot]) ? [] : [{ tableId, slot, group }],
-  );
+  if (!hasSlotsOf(before, after)) return [];
+  const { tableId, groups } = after;
+  return differingSlots(before.groups, groups)
+    .filter((slot) => !isSame(groups[slot]!, before.groups[slot]))
+    .map((slot) => ({ tableId, slot, group: groups[slot]! }));
 }
 
-/** Whether the table has as many slots as before: then only the groups that differ are sent. */
+/** Whether the table has at least as many slots as before: then only the groups that differ are sent. */
 function hasSlotsOf(before: TableInfo | undefined, after: TableInfo): before is TableInfo {
-  return before !== undefined && before.groups.length === after.groups.length;
+  return before !== undefined && before.groups.length <= after.groups.length;
 }
 
 function tablesAfter(before: Topology, change: TopologyChange): readonly TableInfo[] {
   const known = new Map(before.tables.map((table) => [table.tableId, table]));
+  const keptStarts = new Set(change.keptStartsTableIds);
   const changed = new Map(
     change.tables.map((table) => {
-      const groups = table.groups.length > 0 ? table.groups : (known.get(table.tableId)?.groups ?? []);
-      return [table.tableId, { ...table, groups: [...groups] }];
+      const { tableId, groups, starts: added } = table;
+      const { groups: knownGroups = [], starts = [] } = known.get(tableId) ?? {};
+      const kept = keptStarts.has(tableId) && { starts: added ? starts.concat(added) : starts };
+      return [tableId, { ...table, ...kept, groups: groups.length > 0 ? groups : knownGroups }];
     }),
   );
-  for (const { tableId, slot, group } of change.groups) {
-    const table = changed.get(tableId) ?? copyOf(known.get(tableId)!);
-    changed.set(tableId, table);
-    table.groups[slot] = group;
+  for (const [tableId, changes] of grouped(change.groups, ({ tableId }) => tableId)) {
+    const table = changed.get(tableId) ?? known.get(tableId)!;
+    const groups = table.groups.slice();
+    for (const { slot, group } of changes) groups[slot] = group;
+    changed.set(tableId, { ...table, groups });
   }
   return merged(before.tables, [...changed.values()], change.goneTableIds, ({ tableId }) => tableId);
-}
-
-function copyOf(table: TableInfo): TableInfo & { readonly groups: GroupInfo[] } {
-  return { ...table, groups: [...table.groups] };
 }
 
 /** Sorted by id, as in PM's topology. */
@@ -107,6 +145,7 @@ function merged<T>(
   gone: readonly number[],
   idOf: (one: T) => number,
 ): readonly T[] {
+  if (changed.length + gone.length === 0) return before;
   const replaced = new Set([...gone, ...changed.map(idOf)]);
   const staying = before.filter((one) => !replaced.has(idOf(one)));
   return [...staying, ...changed].sort((a, b) => idOf(a) - idOf(b));

@@ -46,12 +46,13 @@ import { Leaders } from './routing/leaders.js';
 import { Router } from './routing/router.js';
 import { Units } from './units/units.js';
 import { IDENTITY_FILE, type Identity, identityRow, TOPOLOGY_FILE } from './world/data-folder.js';
-import { jsonKeeper, readJson, registrationKey } from './world/json-files.js';
+import { fileKeeper, readJson, registrationKey, writeJson } from './world/json-files.js';
 import { nodesOf, peersOf } from './world/members.js';
 import { viewAfterMove } from './world/moved-keys.js';
 import type { NodeSlot } from './world/node-slot.js';
 import type { NodeSettings } from './world/settings.js';
-import { changedGroups, TopologyView } from './world/topology.js';
+import { TopologyView } from './world/topology.js';
+import { TopologyFile } from './world/topology-file.js';
 import type { NodeObserver, NodeWorld } from './world/world.js';
 
 export type { Identity };
@@ -103,7 +104,8 @@ export class Node implements SessionHost {
   stopping = false;
   readonly readiness = new Readiness(this);
   private closed = false;
-  private readonly keep: ReturnType<typeof jsonKeeper>;
+  private readonly keep: ReturnType<typeof fileKeeper>;
+  private readonly topologyFile: TopologyFile;
 
   private constructor(
     private readonly world: NodeWorld,
@@ -118,7 +120,8 @@ export class Node implements SessionHost {
     pid: number,
   ) {
     const { env } = world;
-    this.keep = jsonKeeper(world, () => this.closed);
+    this.keep = fileKeeper(env, () => this.closed);
+    this.topologyFile = new TopologyFile(world.files);
     this.incarnation = env.random.u32().toString(36) + env.random.u32().toString(36);
     // Nothing can be sent before there are peers.
     const lane: Pick<PeerTransport, 'send' | 'unsentBytes'> = {
@@ -299,6 +302,7 @@ export class Node implements SessionHost {
     await this.transport?.close();
     await this.binlog.close();
     await this.engine.close();
+    await this.topologyFile.close();
   }
 
   private async start(
@@ -306,7 +310,7 @@ export class Node implements SessionHost {
     stored: ReadonlyMap<number, StoredState>,
   ): Promise<void> {
     this.identity = await readJson<Identity>(this.world.files, IDENTITY_FILE);
-    const topology = await readJson<Topology>(this.world.files, TOPOLOGY_FILE);
+    const topology = await this.topologyFile.read();
     if (topology !== undefined) this.topologyView = new TopologyView(topology);
     for (const replica of recovered.values())
       await this.replicas.reopen(replica, stored.get(replica.replicaId));
@@ -343,7 +347,8 @@ export class Node implements SessionHost {
 
   private async registered(identity: Identity): Promise<void> {
     if (this.closed || this.identity !== undefined) return;
-    await this.keep(IDENTITY_FILE, identityRow(identity, this.world.name));
+    const { files, name } = this.world;
+    await this.keep(IDENTITY_FILE, () => writeJson(files, IDENTITY_FILE, identityRow(identity, name)));
     if (this.closed) return;
     this.identity = identity;
     await this.meetPeers(identity).catch(this.world.fatal);
@@ -382,14 +387,14 @@ export class Node implements SessionHost {
 
   private async adoptNow(topology: Topology): Promise<void> {
     if (this.closed || topology.epoch <= this.topologyView.epoch) return;
-    await this.keep(TOPOLOGY_FILE, topology);
+    await this.keep(TOPOLOGY_FILE, () => this.topologyFile.save(topology));
     if (this.closed) return;
-    const view = new TopologyView(topology);
-    this.leaders.membersChanged(changedGroups(this.topologyView, view), (id) => this.replicas.leadership(id));
+    const view = new TopologyView(topology, this.topologyView);
+    this.leaders.membersChanged(view.changedGroupIds, (id) => this.replicas.leadership(id));
     this.topologyView = view;
     this.databases.look();
     this.users.look();
-    this.reporter.soon();
+    this.reporter.epochChanged();
     await this.follow();
   }
 

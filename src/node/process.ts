@@ -46,10 +46,11 @@ import { ledSlotsOf } from './replicas/slot-reader.js';
 import { slownessBy } from './slowness.js';
 import { requireFreeEngine, requirePorts } from './start-checks.js';
 import { type NodeConfig, settingsOf } from './world/config.js';
-import { raiseBoot, TOPOLOGY_FILE } from './world/data-folder.js';
-import { readJson, registrationKey } from './world/json-files.js';
+import { raiseBoot } from './world/data-folder.js';
+import { registrationKey } from './world/json-files.js';
 import { openingBytes, openTablesMax, writeBufferBytes } from './world/memory-bounds.js';
 import { warnOfSettings } from './world/setting-warnings.js';
+import { readTopology } from './world/topology-file.js';
 import type { NodeWorld } from './world/world.js';
 
 /** How long a stopping node tries to hand its leaderships over. */
@@ -172,7 +173,7 @@ class NodeProcess {
     this.host = new EarlyHost(
       forFigures,
       view,
-      await readJson<Topology>(nodeFiles(config.dataDir), TOPOLOGY_FILE),
+      await readTopology(nodeFiles(config.dataDir)),
       config.databases,
     );
     const tls = clientTls(config);

@@ -9,6 +9,7 @@
  * as carried out: else it would relieve the same node twice.
  */
 
+import { changingGroups } from '../cluster/changing-groups.js';
 import { isAsDesired } from '../cluster/group-members.js';
 import { userTables } from '../cluster/manager-table.js';
 import type { GroupInfo, ReplicaReport, TransferOrder } from '../cluster/topology.js';
@@ -18,7 +19,6 @@ import { placeLeaders } from './balance.js';
 import { type LoadedLeadership, loadExchange } from './load-exchange.js';
 import type { State } from './model.js';
 import type { LeaderView, NodeRegistry } from './node-registry.js';
-import { changingGroups } from './slots/changing.js';
 
 const SETTLED_MS = 10_000;
 /** An order counts as carried out for this long. */
@@ -31,7 +31,9 @@ const MANUAL_REST_MS = 300_000;
  * hundred no longer than the manager's tick.
  */
 const REST_MS_A_SLOT = 0.5;
-const ORDERS_MAX = 32;
+/** Orders of one round: so many, or this share of all slots where that is more. So the number of rounds doesn't grow with the slots. */
+const ORDERS_A_ROUND = 32;
+const ORDERS_SHARE = 0.01;
 const LAG_ENTRIES_MAX = 1000;
 
 export class Balancer {
@@ -64,9 +66,10 @@ export class Balancer {
     });
     const preferred = preferredNodeIds(state, this.preferredLeader);
     const isPreferred = (nodeId: number): boolean => preferred.has(nodeId);
-    const placed = placeLeaders(groups, isPreferred, ORDERS_MAX);
+    const ordersMax = Math.max(ORDERS_A_ROUND, Math.floor(groups.length * ORDERS_SHARE));
+    const placed = placeLeaders(groups, isPreferred, ordersMax);
     const isEven = placed.size === 0 && this.pending.size === 0 && preferred.size === 0;
-    const moves = isEven ? loadExchange(groups) : [...placed].slice(0, ORDERS_MAX);
+    const moves = isEven ? loadExchange(groups) : [...placed].slice(0, ordersMax);
     const orders = [...moves].map(([groupId, toNodeId]): TransferOrder => ({ groupId, toNodeId }));
     if (orders.length === 0) this.nextPlanMs = nowMs + groups.length * REST_MS_A_SLOT;
     for (const { groupId, toNodeId } of orders) {

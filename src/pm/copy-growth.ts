@@ -2,6 +2,8 @@
  * Gives slots the copies that they lack as soon as there are machines for them. Copies are lacking where a table was made with
  * too few machines (copies.ts), and where a slot went on with a single copy (lost-majority.ts).
  */
+
+import { changingGroups } from '../cluster/changing-groups.js';
 import { desiredNodeIds } from '../cluster/group-members.js';
 import type { TableInfo } from '../cluster/topology.js';
 import { copiesFor, wantedCopies, withCopies } from './copies.js';
@@ -10,7 +12,6 @@ import { placesOf, replicasByNode } from './plan.js';
 import type { Planner } from './planning.js';
 import { type CopiesView, quorumOf } from './quorum.js';
 import { planResize } from './resize.js';
-import { changingGroups } from './slots/changing.js';
 import { withMembers } from './tables.js';
 
 export function copyGrowth(view: CopiesView): Planner {

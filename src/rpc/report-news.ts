@@ -14,8 +14,11 @@ export interface ReportNews extends NodeReport {
 /** The node's side: the replicas that it has reported. */
 export class ReportedReplicas {
   private reported = new Map<number, ReplicaReport>();
+  private last: readonly ReplicaReport[] | undefined;
 
   newsOf(report: NodeReport): ReportNews {
+    if (report.replicas === this.last) return { ...report, replicas: [], goneGroupIds: [] };
+    this.last = report.replicas;
     const now = new Map(report.replicas.map((replica) => [replica.groupId, replica]));
     const replicas = report.replicas.filter(
       (replica) => !isSame(replica, this.reported.get(replica.groupId)),
@@ -42,6 +45,7 @@ export class KnownReplicas {
 }
 
 function isSame(a: ReplicaReport, b: ReplicaReport | undefined): boolean {
+  if (a === b) return true;
   return (
     b !== undefined &&
     a.role === b.role &&

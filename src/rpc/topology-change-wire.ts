@@ -23,6 +23,7 @@ export interface WireTopologyChange {
   readonly nodes: readonly WireNode[];
   readonly goneNodeIds: readonly number[];
   readonly tables: readonly WireTable[];
+  readonly keptStartsTableIds: readonly number[];
   readonly goneTableIds: readonly number[];
   readonly groups: readonly {
     readonly tableId: number;
@@ -43,6 +44,7 @@ export function encodeTopologyChange(change: TopologyChange): WireTopologyChange
     nodes: change.nodes.map(encodeNode),
     goneNodeIds: change.goneNodeIds,
     tables: change.tables.map(encodeTable),
+    keptStartsTableIds: change.keptStartsTableIds ?? [],
     goneTableIds: change.goneTableIds,
     groups: change.groups.map(({ group, ...place }) => ({ ...place, group: encodeGroup(group) })),
     droppedTables: droppedTableIds ? { ids: droppedTableIds } : null,
@@ -60,6 +62,7 @@ export function decodeTopologyChange(wire: WireTopologyChange): TopologyChange {
     nodes: wire.nodes.map(decodeNode),
     goneNodeIds: wire.goneNodeIds.map(small),
     tables: wire.tables.map(decodeTable),
+    ...(wire.keptStartsTableIds.length > 0 && { keptStartsTableIds: wire.keptStartsTableIds.map(small) }),
     goneTableIds: wire.goneTableIds.map(small),
     groups: wire.groups.map(({ tableId, slot, group }) => ({
       ...{ tableId: small(tableId), slot },

@@ -17,6 +17,8 @@ import type { Slot } from './slot.js';
 
 /** How often resting slots get a tick. */
 const RESTING_LOOK_MS = 250;
+/** The same for resting slots that have no keys to expire, as far as is known. */
+const IDLE_LOOK_MS = 1000;
 
 /** With a tick this late the event loop has stood still, and messages that peers sent meanwhile are not read yet. */
 const STOOD_STILL_MS = 100;
@@ -32,6 +34,9 @@ export class Pump<R> {
   /** Slots that may be waiting for the clock: checked at every tick. */
   private readonly awake = new Set<Slot<R>>();
   private restingLookMs = 0;
+  private idleLookMs = 0;
+  /** Called when a slot stops being awake. */
+  onRest: (slot: Slot<R>) => void = () => {};
   /** Slots that could apply nothing in this turn: they come first in the next one. */
   private first: Slot<R>[] = [];
   /** When in this turn of the event loop the first slot began to apply. */
@@ -71,6 +76,10 @@ export class Pump<R> {
       this.tick(nowMs);
       if (!this.closed) this.start();
     });
+  }
+
+  get awakeSlots(): Iterable<Slot<R>> {
+    return this.awake;
   }
 
   add(slot: Slot<R>): void {
@@ -148,12 +157,19 @@ export class Pump<R> {
       const { quiescence } = slot;
       if (nowMs < quiescence.dueMs && quiescence.dueMs !== Number.POSITIVE_INFINITY) continue;
       slot.tick(nowMs);
-      if (quiescence.isResting && !this.woken.has(slot)) this.awake.delete(slot);
+      if (!quiescence.isResting || this.woken.has(slot)) continue;
+      this.awake.delete(slot);
+      this.onRest(slot);
     }
-    if (nowMs >= this.restingLookMs) {
-      this.restingLookMs = nowMs + RESTING_LOOK_MS;
-      for (const slot of this.slots) if (!this.awake.has(slot)) slot.tick(nowMs);
-    }
+    if (nowMs >= this.restingLookMs) this.tickResting(nowMs);
+  }
+
+  private tickResting(nowMs: number): void {
+    this.restingLookMs = nowMs + RESTING_LOOK_MS;
+    const isAll = nowMs >= this.idleLookMs;
+    if (isAll) this.idleLookMs = nowMs + IDLE_LOOK_MS;
+    for (const slot of this.slots)
+      if ((isAll || nowMs >= slot.quiescence.dueMs) && !this.awake.has(slot)) slot.tick(nowMs);
   }
 
   /** Includes the slot in every tick. */

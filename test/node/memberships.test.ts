@@ -60,6 +60,7 @@ function ground(desired: () => readonly MemberId[] | undefined) {
   const memberships = new Memberships({
     env,
     replicas: { all: [slot as unknown as NodeSlot] },
+    restless: { take: () => [slot as unknown as NodeSlot], keep: () => {} },
     desired,
     aliveMs: 1000,
     settled: () => void settled.push(env.monotonicMs()),

@@ -191,6 +191,7 @@ test('a lock goes whose unit had its home in a slot that is being merged and ans
   const replicas = { all: slots, get: (groupId: number) => slots[groupId - 1] };
   const orphans = new OrphanLocks(
     replicas as unknown as ConstructorParameters<typeof OrphanLocks>[0],
+    { take: () => replicas.all, keep: () => {} } as unknown as ConstructorParameters<typeof OrphanLocks>[1],
     {} as Finisher,
     () => session,
     () => false,

@@ -195,8 +195,8 @@ export class Channels {
 
   /** `nodes`: all nodes of the cluster now. */
   topologyChanged(nodes: readonly { readonly nodeId: NodeId }[]): void {
-    for (const known of this.elsewhere.keys())
-      if (!nodes.some(({ nodeId }) => nodeId === known)) this.elsewhere.delete(known);
+    const nodeIds = new Set(nodes.map(({ nodeId }) => nodeId));
+    for (const known of this.elsewhere.keys()) if (!nodeIds.has(known)) this.elsewhere.delete(known);
     if (this.isTalking || this.node.topology().featureLevel < CHANNELS_LEVEL) return;
     this.isTalking = true;
     for (const peer of this.peers) this.greet(peer);

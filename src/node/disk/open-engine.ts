@@ -7,16 +7,16 @@
  * A slot whose only copy is in that engine can't be rebuilt: then nothing is moved, and the node doesn't start.
  */
 
-import type { Topology } from '../../cluster/topology.js';
 import { readStoredStates, type StoredStates } from '../../slot/checkpoint/states.js';
 import { PartedEngine } from '../../slot/engine/parted-engine.js';
 import { isDamage } from '../../storage/damage.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import { sealEngine } from '../../storage/engine/sealed-engine.js';
 import { DamageNotes, loneGroups } from '../replicas/damaged-replicas.js';
-import { IDENTITY_FILE, type Identity, TOPOLOGY_FILE } from '../world/data-folder.js';
+import { IDENTITY_FILE, type Identity } from '../world/data-folder.js';
 import { readJson } from '../world/json-files.js';
 import { TopologyView } from '../world/topology.js';
+import { readTopology } from '../world/topology-file.js';
 import type { NodeWorld } from '../world/world.js';
 
 export interface OpenedEngine {
@@ -57,7 +57,7 @@ async function openAndRead(open: () => Promise<Engine>): Promise<Omit<OpenedEngi
 
 async function refuseLastCopies({ files }: NodeWorld, why: Error): Promise<void> {
   const identity = await readJson<Identity>(files, IDENTITY_FILE);
-  const topology = await readJson<Topology>(files, TOPOLOGY_FILE);
+  const topology = await readTopology(files);
   if (identity === undefined || topology === undefined) return;
   const lone = loneGroups(new TopologyView(topology), identity.nodeId);
   const [first] = lone;

@@ -3,15 +3,17 @@
  * everything.
  */
 
-import type { NodeReport } from '../../cluster/topology.js';
+import type { NodeReport, ReplicaReport } from '../../cluster/topology.js';
 import type { Env, Timer } from '../../env.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { Replicas } from '../replicas/replicas.js';
+import type { RestlessSlots } from '../replicas/restless-slots.js';
+import type { NodeSlot } from '../world/node-slot.js';
 import { reportOf } from './report.js';
 import { SlotSizes } from './slot-sizes.js';
 
 export interface ReporterHost {
-  readonly replicas: Pick<Replicas, 'all' | 'lostMembers'>;
+  readonly replicas: Pick<Replicas, 'all' | 'slotCount' | 'newRestless' | 'lostMembers'>;
   readonly engine: Engine;
   facts(): Omit<NodeReport, 'replicas' | 'damaged'>;
   send(report: NodeReport): void;
@@ -23,7 +25,12 @@ const SOON_MS = 20;
 export class Reporter {
   private timer: Timer | undefined;
   private due = false;
+  /** The replicas as last reported; undefined: one of them has changed in a way that PM waits for. */
+  private reported: NodeReport['replicas'] | undefined;
   private readonly sizes: SlotSizes;
+  private readonly restless: RestlessSlots;
+  /** The last report of each replica: it holds while the replica sleeps. */
+  private readonly reports = new WeakMap<NodeSlot, ReplicaReport>();
   private closed = false;
 
   constructor(
@@ -31,7 +38,8 @@ export class Reporter {
     private readonly intervalMs: number,
     private readonly host: ReporterHost,
   ) {
-    this.sizes = new SlotSizes(env, host.replicas, host.engine);
+    this.restless = host.replicas.newRestless();
+    this.sizes = new SlotSizes(env, host.replicas, host.engine, (slot) => this.restless.keep(slot));
   }
 
   start(): void {
@@ -46,20 +54,47 @@ export class Reporter {
     });
   }
 
+  /** Called when a replica has changed. */
   soon(): void {
+    this.reported = undefined;
+    this.sendSoon();
+  }
+
+  /** Called with each new topology. Most concern no replica here, so these are not looked at again. */
+  epochChanged(): void {
+    this.sendSoon();
+  }
+
+  report(): void {
+    this.reported = undefined;
+    this.send();
+  }
+
+  private sendSoon(): void {
     if (this.due) return;
     this.due = true;
     this.env.after(SOON_MS, () => {
       this.due = false;
-      this.report();
+      this.send();
     });
   }
 
-  report(): void {
+  private send(): void {
     if (this.closed) return;
-    const replicas = [...this.host.replicas.all].map((slot) => reportOf(slot, this.sizes.of(slot)));
-    const damaged = this.host.replicas.lostMembers();
-    this.host.send({ ...this.host.facts(), damaged, replicas });
+    const { replicas } = this.host;
+    if (this.reported?.length !== replicas.slotCount) this.reported = this.replicaReports();
+    this.host.send({ ...this.host.facts(), damaged: replicas.lostMembers(), replicas: this.reported });
+  }
+
+  private replicaReports(): readonly ReplicaReport[] {
+    for (const slot of this.restless.take()) this.reports.delete(slot);
+    return [...this.host.replicas.all].map((slot) => this.reports.get(slot) ?? this.newReport(slot));
+  }
+
+  private newReport(slot: NodeSlot): ReplicaReport {
+    const report = reportOf(slot, this.sizes.of(slot));
+    this.reports.set(slot, report);
+    return report;
   }
 
   close(): void {

@@ -31,6 +31,7 @@ export class SlotSizes {
     private readonly env: Env,
     private readonly replicas: Pick<Replicas, 'all'>,
     private readonly engine: Pick<Engine, 'iterate' | 'sizeOf'>,
+    private readonly measured: (slot: NodeSlot) => void = () => {},
   ) {}
 
   start(): void {
@@ -75,6 +76,7 @@ export class SlotSizes {
       const { stateId } = slot.state;
       try {
         this.sizes.set(slot, { stateId, ...(await this.sizeOf(slot)) });
+        this.measured(slot);
       } catch (why) {
         // Warn unless the node is stopping: then the engine is closed, and no size is needed.
         const { groupId, slot: number } = slot.descriptor;

@@ -43,7 +43,14 @@ export class MembershipReconciler {
     const desired = (groupId: number): readonly MemberId[] | undefined => node.topology().desired(groupId);
     const aliveMs = node.settings.slot.raft.electionTimeoutMs;
     const settled = (): void => reporter.soon();
-    this.memberships = new Memberships({ env, replicas, desired, aliveMs, settled });
+    this.memberships = new Memberships({
+      env,
+      replicas,
+      restless: replicas.newRestless(),
+      desired,
+      aliveMs,
+      settled,
+    });
     this.removals = new Removals({ env, node, replicas, desired, leaders, forwarder });
     this.slotChanges = new SlotChanges({
       ...{ env, replicas, engine: node.engine, checkpointer: node.checkpointer },

@@ -10,10 +10,12 @@ import { nodeOf } from '../../slot/model/descriptor.js';
 import { type MembershipStep, planMembers } from '../world/membership-plan.js';
 import type { NodeSlot } from '../world/node-slot.js';
 import type { Replicas } from './replicas.js';
+import type { RestlessSlots } from './restless-slots.js';
 
 export interface MembershipsParts {
   readonly env: Env;
   readonly replicas: Pick<Replicas, 'all'>;
+  readonly restless: Pick<RestlessSlots, 'take' | 'keep'>;
   /** A group's desired members; undefined if they never differed from the initial voters, or the group is not known. */
   readonly desired: (groupId: number) => readonly MemberId[] | undefined;
   /** How recently a peer must have answered to count as alive. */
@@ -57,13 +59,17 @@ export class Memberships {
   private look(): void {
     const before = this.work;
     this.work = new Map();
-    const slots = [...this.parts.replicas.all];
-    const expected = new Set(slots.map(({ state }) => state.own.expectedSource));
-    for (const slot of slots) {
+    const { replicas, restless } = this.parts;
+    let expected: ReadonlySet<number | undefined> | undefined;
+    for (const slot of restless.take()) {
+      const { groupId } = slot.descriptor;
+      const desired = slot.isLeader ? this.parts.desired(groupId) : undefined;
+      if (desired === undefined) continue;
+      expected ??= new Set([...replicas.all].map(({ state }) => state.own.expectedSource));
       // Skip both slots of a merge: their members must stay the same until it is done.
-      const isIts = slot.isLeader && !slot.reshaping.isBusy && !expected.has(slot.descriptor.groupId);
-      const desired = isIts ? this.parts.desired(slot.descriptor.groupId) : undefined;
-      if (desired !== undefined) this.lookAt(slot, desired, before.get(slot.descriptor.groupId));
+      const isIts = !slot.reshaping.isBusy && !expected.has(groupId);
+      if (isIts) this.lookAt(slot, desired, before.get(groupId));
+      if (!isIts || this.work.has(groupId)) restless.keep(slot);
     }
   }
 

@@ -38,6 +38,7 @@ import { CutFigures } from './lost-write-figures.js';
 import { openReplica } from './open-replica.js';
 import type { ReplicasParts } from './parts.js';
 import { RemovalProofs } from './removal-proof.js';
+import { RestlessSlots } from './restless-slots.js';
 import { RetiredMembers } from './retired-members.js';
 import { UnidentifiedReplicas } from './unidentified-replicas.js';
 import { WakeQueue } from './wake-queue.js';
@@ -57,6 +58,7 @@ export class Replicas {
   private lastReplicaId: number;
   private working: Promise<void> = Promise.resolve();
   private readonly wakeQueue: WakeQueue;
+  private readonly restless: RestlessSlots[] = [];
   readonly diskPressure = new DiskPressure();
   /** Counters of the slots' memory pools since the start. */
   readonly figures = noPoolFigures();
@@ -74,6 +76,9 @@ export class Replicas {
     this.damaged = new DamagedReplicas(parts, this.past);
     this.reshapes = new Reshapes(parts, this);
     this.wakeQueue = new WakeQueue(parts.env, (slot) => this.byReplica.get(slot.replicaId) === slot);
+    parts.pump.onRest = (slot) => {
+      for (const one of this.restless) one.keep(slot);
+    };
   }
 
   /** Whether this node's disk is low. The effect on a group depends on its other members' disks too. */
@@ -83,6 +88,17 @@ export class Replicas {
 
   get all(): Iterable<NodeSlot> {
     return this.byGroup.values();
+  }
+
+  /** For a loop that looks at replicas all the time; each loop needs its own. */
+  newRestless(): RestlessSlots {
+    const restless = new RestlessSlots(this.parts.env, {
+      all: () => this.all,
+      awake: () => this.parts.pump.awakeSlots,
+      isHere: (slot) => this.byReplica.get(slot.replicaId) === slot,
+    });
+    this.restless.push(restless);
+    return restless;
   }
 
   get(groupId: number): NodeSlot | undefined {
@@ -153,12 +169,21 @@ export class Replicas {
     return this.damaged.lostMembers(this.view, this.nodeId);
   }
 
-  /** Creates what the topology desires here, and destroys what it says was dropped; one change after the other. */
+  /**
+   * Creates what the topology desires here, and destroys what it says was dropped; one change after the other. Must be called with each topology
+   * that the node adopts: it creates only groups that differ from the one before.
+   */
   follow(view: TopologyView, nodeId: number): Promise<void> {
+    const isFirst = this.view === TopologyView.empty;
+    const groupIds = isFirst ? [...view.groups()].map(({ group }) => group.groupId) : view.differingGroupIds;
     this.view = view;
     this.nodeId = nodeId;
     this.diskPressure.nodeId = nodeId;
-    return this.next(() => this.followNow(view, nodeId));
+    for (const groupId of groupIds) {
+      const slot = this.byGroup.get(groupId);
+      if (slot !== undefined) for (const one of this.restless) one.keep(slot);
+    }
+    return this.next(() => this.followNow(view, nodeId, groupIds));
   }
 
   receiveAll(messages: readonly { readonly groupId: number; readonly message: Message }[]): void {
@@ -250,9 +275,10 @@ export class Replicas {
     return this.working;
   }
 
-  private async followNow(view: TopologyView, nodeId: number): Promise<void> {
-    for (const place of view.groups()) {
-      const { groupId, birthNodeIds } = place.group;
+  private async followNow(view: TopologyView, nodeId: number, groupIds: readonly number[]): Promise<void> {
+    for (const groupId of groupIds) {
+      const place = view.place(groupId)!;
+      const { birthNodeIds } = place.group;
       // Create an initial voter even if it is no longer desired: the group may need its vote to make any change.
       if (!birthNodeIds.includes(nodeId) || this.byGroup.has(groupId) || this.past.hasAny(groupId)) continue;
       const voters = birthNodeIds.map((id) => memberOf(id, 0));

@@ -13,8 +13,8 @@ import { isSplit, type SplitParts, split } from './splits.js';
 import { WhileLeading } from './while-leading.js';
 
 export interface SlotChangesParts extends SplitParts {
-  readonly replicas: { readonly all: Iterable<NodeSlot>; get(groupId: number): NodeSlot | undefined };
-  topology(): Pick<TopologyView, 'cutOf' | 'mergeOf'>;
+  readonly replicas: { get(groupId: number): NodeSlot | undefined };
+  topology(): Pick<TopologyView, 'changingGroupIds' | 'cutOf' | 'mergeOf'>;
   /** How recently a member must have answered to count as alive. */
   readonly aliveMs: number;
 }
@@ -35,7 +35,10 @@ export class SlotChanges {
   start(): void {
     this.timer = this.parts.env.after(LOOK_MS, () => {
       this.start();
-      for (const slot of this.parts.replicas.all) if (slot.isLeader) this.look(slot);
+      for (const groupId of this.parts.topology().changingGroupIds()) {
+        const slot = this.parts.replicas.get(groupId);
+        if (slot?.isLeader) this.look(slot);
+      }
     });
   }
 

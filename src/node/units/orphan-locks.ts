@@ -9,6 +9,7 @@ import { stepGroup } from '../../slot/model/group.js';
 import { decodeKept, keptName, keptUnits } from '../../slot/model/kept-units.js';
 import { releaseStep, type Step } from '../../slot/model/steps.js';
 import type { Replicas } from '../replicas/replicas.js';
+import type { RestlessSlots } from '../replicas/restless-slots.js';
 import { askSlot } from '../routing/ask-slot.js';
 import type { RouteOutcome, RouterSession } from '../routing/router.js';
 import type { NodeSlot } from '../world/node-slot.js';
@@ -22,7 +23,8 @@ export class OrphanLocks {
   private seen = new Set<string>();
 
   constructor(
-    private readonly replicas: Pick<Replicas, 'all' | 'get'>,
+    private readonly replicas: Pick<Replicas, 'get'>,
+    private readonly restless: Pick<RestlessSlots, 'take' | 'keep'>,
     private readonly finisher: Finisher,
     private readonly session: () => RouterSession,
     private readonly isUnderWay: (unit: string) => boolean,
@@ -32,9 +34,12 @@ export class OrphanLocks {
 
   look(): void {
     const seen = new Set<string>();
-    for (const slot of this.replicas.all) {
+    for (const slot of this.restless.take()) {
+      if (!slot.isLeader) continue;
       // Until a leader has applied an entry of its own term, its state may lack entries of former leaders.
-      if (!slot.isLeader || slot.appliedTo.term !== slot.raft.term) continue;
+      const isCaughtUp = slot.appliedTo.term === slot.raft.term;
+      if (!isCaughtUp || !slot.state.locks.areNone) this.restless.keep(slot);
+      if (!isCaughtUp) continue;
       this.finishKept(slot);
       for (const unit of slot.state.locks.unitsHere) {
         const name = `${slot.descriptor.groupId}/${unit}`;
@@ -45,9 +50,15 @@ export class OrphanLocks {
     this.seen = seen;
   }
 
-  private finishKept({ state: { internal }, descriptor }: NodeSlot): void {
-    for (const unit of keptUnits(internal))
+  private finishKept(slot: NodeSlot): void {
+    const {
+      state: { internal },
+      descriptor,
+    } = slot;
+    for (const unit of keptUnits(internal)) {
+      this.restless.keep(slot);
       this.finisher.finish(unit, descriptor.groupId, decodeKept(internal.get(keptName(unit))!));
+    }
   }
 
   private async ask(groupId: number, unit: string): Promise<void> {

@@ -100,7 +100,14 @@ export class Units implements LocalSlots {
     const isLeader = (groupId: number): boolean => replicas.get(groupId)?.isLeader === true;
     this.finisher = new Finisher(env, session, isLeader, isGone);
     const isUnderWay = (unit: string): boolean => this.underWay.has(unit);
-    this.orphans = new OrphanLocks(replicas, this.finisher, session, isUnderWay, isGone);
+    this.orphans = new OrphanLocks(
+      replicas,
+      replicas.newRestless(),
+      this.finisher,
+      session,
+      isUnderWay,
+      isGone,
+    );
   }
 
   start(): void {

@@ -19,6 +19,7 @@ export const FOLDER_FORMAT = 2;
 export const IDENTITY_FILE = 'identity.json';
 export const BOOT_FILE = 'boot.json';
 export const TOPOLOGY_FILE = 'topology.json';
+export const TOPOLOGY_CHANGES_FOLDER = 'topology-changes';
 
 export interface Identity {
   readonly clusterId: string;

@@ -23,7 +23,11 @@ export async function readJson<T>(files: Files, path: string): Promise<T | undef
 
 /** Writes a file; it is durable when it resolves. */
 export function writeJson(files: Files, path: string, value: object): Promise<void> {
-  return files.writeWhole(path, Buffer.from(`${textOf(value)}\n`));
+  return files.writeWhole(path, jsonBytes(value));
+}
+
+export function jsonBytes(value: object): Buffer {
+  return Buffer.from(`${textOf(value)}\n`);
 }
 
 /** Values at this depth are written on one line, so that a topology of ten thousand slots has that many lines and not ten times as many. */
@@ -44,15 +48,15 @@ function textOf(value: unknown, depth = 0): string {
   return `${open}${margin}  ${parts.join(`,${margin}  `)}${margin}${close}`;
 }
 
-/** Writes like writeJson; while the disk is full it tries again, until there is space or the file isn't wanted any more. */
-export function jsonKeeper(
-  { env, files }: { readonly env: Env; readonly files: Files },
+/** Runs the write of a file; while the disk is full it tries again, until there is space or the file isn't wanted any more. */
+export function fileKeeper(
+  env: Env,
   isOver: () => boolean,
-): (path: string, value: object) => Promise<void> {
-  return async (path, value) => {
+): (path: string, write: () => Promise<void>) => Promise<void> {
+  return async (path, write) => {
     while (!isOver()) {
       try {
-        return await writeJson(files, path, value);
+        return await write();
       } catch (why) {
         if (!isDiskFull(why)) throw why;
         env.log.warn('a file waits for room on the disk', { path });

@@ -21,7 +21,8 @@ export function viewAfterMove(view: TopologyView, groupId: number, asked: TableI
   return merge === undefined ? view : viewWith(view, withoutSource(table, merge));
 }
 
-function viewWith({ topology }: TopologyView, table: TableInfo): TopologyView {
+function viewWith(view: TopologyView, table: TableInfo): TopologyView {
+  const { topology } = view;
   const tables = topology.tables.map((one) => (one.tableId === table.tableId ? table : one));
-  return new TopologyView({ ...topology, tables });
+  return new TopologyView({ ...topology, tables }, view);
 }

@@ -1,47 +1,57 @@
 /**
  * The newest topology, arranged for look-ups. Replaced whole by epoch; what is not newer is ignored by the node.
+ *
+ * A view never changes. One that follows another takes over its index (group-index.ts), and looks only at the slots that differ.
  */
 
+import { changingGroups } from '../../cluster/changing-groups.js';
 import { databaseNumber } from '../../cluster/databases.js';
 import { FIRST_LEVEL } from '../../cluster/features.js';
 import { desiredNodeIds } from '../../cluster/group-members.js';
-import { isManagerTable } from '../../cluster/manager-table.js';
+import { userTables } from '../../cluster/manager-table.js';
 import type {
   Cut,
   GroupInfo,
   GroupMember,
   Merge,
   NodeInfo,
+  Position,
   Recovery,
   TableInfo,
   Topology,
   UserInfo,
 } from '../../cluster/topology.js';
+import { differingSlots } from '../../cluster/topology-change.js';
 import type { MemberId } from '../../raft/message.js';
 import { managerAddress } from '../../rpc/manager-addresses.js';
 import { memberOf, type ReplicaDescriptor } from '../../slot/model/descriptor.js';
 import { hash32, keyOf } from '../../slot/model/keys.js';
 import { intervalOf, newestGroupIdOf } from '../../slot/model/layout.js';
 import { type Interval, isByName } from '../../slot/model/position.js';
+import { GroupIndex, type GroupPlace } from './group-index.js';
 import { desiredOf } from './members.js';
 
-export interface GroupPlace {
-  readonly table: TableInfo;
-  readonly slot: number;
-  readonly group: GroupInfo;
-}
+export type { GroupPlace };
 
 export class TopologyView {
   private readonly byId = new Map<number, TableInfo>();
   private readonly byName = new Map<string, TableInfo>();
-  private readonly nodesById = new Map<number, NodeInfo>();
-  private readonly places = new Map<number, GroupPlace>();
+  /** The manager's table, too. */
+  private readonly allById: ReadonlyMap<number, TableInfo>;
+  private readonly nodesById: ReadonlyMap<number, NodeInfo>;
+  private readonly index: GroupIndex;
   private readonly dropped: ReadonlySet<number>;
   /** Groups that were recovered: nearly always none. */
   private readonly recoveries = new Map<number, RecoveryView>();
 
-  /** The answer for the node that asked last, which is always the same. */
+  /** Groups that are or were desired on the node that asked last, which is always the same. Later views add to the same set. */
+  private candidates: { readonly nodeId: number; readonly groupIds: Set<number> } | undefined;
   private desiredOn: { readonly nodeId: number; readonly places: readonly GroupPlace[] } | undefined;
+
+  /** Groups that are new since the view before, or may differ from what it had. */
+  readonly differingGroupIds: readonly number[];
+  /** Groups that the view before knew, too, with other desired members. */
+  readonly changedGroupIds: readonly number[];
 
   /** Another one where keys may have another slot. */
   readonly layout: number;
@@ -49,22 +59,55 @@ export class TopologyView {
   /** Undefined where nobody has made any: then everybody may do everything. Looked at for each request. */
   readonly users: ReadonlyMap<string, UserInfo> | undefined;
 
-  constructor(readonly topology: Topology) {
-    const { users = [], droppedTableIds = [] } = topology;
+  constructor(
+    readonly topology: Topology,
+    before?: TopologyView,
+  ) {
+    const { nodes, tables, users = [], droppedTableIds = [] } = topology;
     this.dropped = new Set(droppedTableIds);
     this.layout = layoutOf(topology);
     this.users = users.length === 0 ? undefined : new Map(users.map((user) => [user.name, user]));
-    for (const node of topology.nodes) this.nodesById.set(node.nodeId, node);
-    for (const table of topology.tables) {
-      if (!isManagerTable(table)) {
-        this.byId.set(table.tableId, table);
-        this.byName.set(table.name, table);
-      }
-      table.groups.forEach((group, slot) => {
-        this.places.set(group.groupId, { table, slot, group });
-        if (group.recovery !== undefined) this.recoveries.set(group.groupId, recoveryView(group.recovery));
-      });
+    this.nodesById = new Map(nodes.map((node) => [node.nodeId, node]));
+    this.allById = new Map(tables.map((table) => [table.tableId, table]));
+    for (const table of userTables(tables)) {
+      this.byId.set(table.tableId, table);
+      this.byName.set(table.name, table);
     }
+    // An index is left behind once most of its groups are gone.
+    const slots = tables.reduce((sum, { groups }) => sum + groups.length, 0);
+    const base =
+      before !== undefined && before.index.size > 0 && before.index.size <= 2 * slots ? before : undefined;
+    const differing = this.placesUnlike(base);
+    this.differingGroupIds = differing.map(({ group }) => group.groupId);
+    this.changedGroupIds = differing
+      .filter(({ group }) => hasOtherMembers(before?.place(group.groupId)?.group, group))
+      .map(({ group }) => group.groupId);
+    this.index = base?.index ?? new GroupIndex();
+    this.candidates = base?.candidates;
+    for (const place of differing) this.note(place);
+    for (const groupId of base?.recoveries.keys() ?? []) this.noteRecovery(this.place(groupId)?.group);
+  }
+
+  private placesUnlike(before: TopologyView | undefined): readonly GroupPlace[] {
+    return this.topology.tables.flatMap((table) =>
+      differingSlots(before?.allById.get(table.tableId)?.groups ?? [], table.groups).map((slot) => ({
+        table,
+        slot,
+        group: table.groups[slot]!,
+      })),
+    );
+  }
+
+  private note(place: GroupPlace): void {
+    const { group } = place;
+    this.index.note(place);
+    this.noteRecovery(group);
+    if (this.candidates && desiredNodeIds(group).includes(this.candidates.nodeId))
+      this.candidates.groupIds.add(group.groupId);
+  }
+
+  private noteRecovery(group: GroupInfo | undefined): void {
+    if (group?.recovery !== undefined) this.recoveries.set(group.groupId, recoveryView(group.recovery));
   }
 
   static readonly empty = new TopologyView({ clusterId: '', epoch: 0, nodes: [], tables: [] });
@@ -89,13 +132,13 @@ export class TopologyView {
 
   /** The keys that a group has, as its table says; undefined: it has all, or it is gone. */
   intervalOf(groupId: number): Interval | undefined {
-    const place = this.places.get(groupId);
+    const place = this.place(groupId);
     return place === undefined || place.table.slots === 1 ? undefined : intervalOf(place.table, place.slot);
   }
 
   /** It was merged into another, or its table was dropped. False also where this topology may be too old to know of it. */
   isGone(groupId: number): boolean {
-    if (this.places.has(groupId)) return false;
+    if (this.place(groupId) !== undefined) return false;
     return (
       this.cutFor(groupId) === undefined &&
       this.topology.tables.some((table) => newestGroupIdOf(table) >= groupId)
@@ -127,12 +170,17 @@ export class TopologyView {
   }
 
   place(groupId: number): GroupPlace | undefined {
-    return this.places.get(groupId);
+    return this.index.find(groupId, this.allById);
+  }
+
+  /** Groups whose slots are to be split or merged. */
+  changingGroupIds(): readonly number[] {
+    return this.topology.tables.flatMap((table) => [...changingGroups(table)]);
   }
 
   /** The slot is to be split. */
   cutOf(groupId: number): Cut | undefined {
-    const cuts = this.places.get(groupId)?.table.cuts;
+    const cuts = this.place(groupId)?.table.cuts;
     return cuts?.find((cut) => cut.groupId === groupId);
   }
 
@@ -144,27 +192,36 @@ export class TopologyView {
 
   /** The slot is to be merged with another: as the one that stays, or as the one that goes. */
   mergeOf(groupId: number): Merge | undefined {
-    const merges = this.places.get(groupId)?.table.merges;
+    const merges = this.place(groupId)?.table.merges;
     return merges?.find((merge) => merge.groupId === groupId || merge.guestId === groupId);
   }
 
   /** Desired members of the group; undefined where these are its initial voters, or the group is not known. */
   desired(groupId: number): readonly MemberId[] | undefined {
-    const group = this.places.get(groupId)?.group;
+    const group = this.place(groupId)?.group;
     return group?.members && desiredOf(group);
   }
 
   /** Groups that are to have a member on the node. */
   placesOn(nodeId: number): readonly GroupPlace[] {
-    if (this.desiredOn?.nodeId !== nodeId) {
-      const places = [...this.places.values()].filter(({ group }) => desiredNodeIds(group).includes(nodeId));
-      this.desiredOn = { nodeId, places };
+    if (this.desiredOn?.nodeId === nodeId) return this.desiredOn.places;
+    const isDesired = ({ group }: GroupPlace): boolean => desiredNodeIds(group).includes(nodeId);
+    if (this.candidates?.nodeId !== nodeId) {
+      const groupIds = [...this.groups()].filter(isDesired).map(({ group }) => group.groupId);
+      this.candidates = { nodeId, groupIds: new Set(groupIds) };
     }
-    return this.desiredOn.places;
+    const places: GroupPlace[] = [];
+    for (const groupId of this.candidates.groupIds) {
+      const place = this.place(groupId);
+      if (place !== undefined && isDesired(place)) places.push(place);
+    }
+    this.desiredOn = { nodeId, places };
+    return places;
   }
 
-  groups(): IterableIterator<GroupPlace> {
-    return this.places.values();
+  *groups(): IterableIterator<GroupPlace> {
+    for (const table of this.topology.tables)
+      for (const [slot, group] of table.groups.entries()) yield { table, slot, group };
   }
 
   /** Groups that an operator has told to go on with one member, and which. */
@@ -185,10 +242,20 @@ export class TopologyView {
 
 function layoutOf({ tables }: Topology): number {
   let sum = 0;
-  for (const { tableId, starts = [] } of tables)
-    for (const start of starts)
-      sum = (Math.imul(sum, 31) + (isByName(start) ? hash32(keyOf(start)) : start) + tableId) | 0;
+  for (const { tableId, starts } of tables)
+    if (starts !== undefined) sum = (Math.imul(sum, 31) + hashOf(starts) + tableId) | 0;
   return sum;
+}
+
+/** A table that has not changed keeps its list of starts, and so its hash. */
+const hashes = new WeakMap<readonly Position[], number>();
+
+function hashOf(starts: readonly Position[]): number {
+  const add = (sum: number, start: Position): number =>
+    (Math.imul(sum, 31) + (isByName(start) ? hash32(keyOf(start)) : start)) | 0;
+  const hash = hashes.get(starts) ?? starts.reduce(add, 1);
+  hashes.set(starts, hash);
+  return hash;
 }
 
 interface RecoveryView {
@@ -201,12 +268,6 @@ function recoveryView({ survivor, givenUp }: Recovery): RecoveryView {
   return { survivor: idOf(survivor), givenUp: new Set(givenUp.map(idOf)) };
 }
 
-/** Groups that both know, with other desired members. */
-export function* changedGroups(before: TopologyView, after: TopologyView): Iterable<number> {
-  for (const { group } of after.groups()) {
-    const known = before.place(group.groupId)?.group;
-    // What has not changed is the same object, mostly (cluster/topology-change.ts).
-    if (known !== undefined && known !== group && desiredOf(known).join() !== desiredOf(group).join())
-      yield group.groupId;
-  }
+function hasOtherMembers(known: GroupInfo | undefined, group: GroupInfo): boolean {
+  return known !== undefined && known !== group && desiredOf(known).join() !== desiredOf(group).join();
 }

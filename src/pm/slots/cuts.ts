@@ -4,6 +4,8 @@
  * PM commits a desired state (Cut). The slot's leader carries it out when it can, and the group's log decides. PM learns that it is done when the
  * new slot's group (`sisterId`) reports a leader. The old slot keeps its number, and the new one gets the next.
  */
+
+import { changingGroups } from '../../cluster/changing-groups.js';
 import type { Cut, GroupMember, Position, TableInfo } from '../../cluster/topology.js';
 import { HASH_SLOTS } from '../../slot/model/hash.js';
 import { hashRangeOf, intervalOf, isByRange, withNewSlot } from '../../slot/model/layout.js';
@@ -11,7 +13,6 @@ import { CUT_BYTES_MAX, compared, isBefore, isWithin, shown, textOf } from '../.
 import { PmError } from '../errors.js';
 import { type Change, type State, tableNamed } from '../model.js';
 import { slotNamed } from '../slot-named.js';
-import { changingGroups } from './changing.js';
 
 /** Cuts of one table at a time: during each, clients of the slot wait for a moment. */
 export const CUTS_AT_ONCE = 4;

@@ -8,6 +8,8 @@
  * (slot-loads.ts), only when as many minutes have passed.
  * PM never merges a table to fewer slots than an operator chose.
  */
+
+import { changingGroups } from '../../cluster/changing-groups.js';
 import { userTables } from '../../cluster/manager-table.js';
 import type { Position, TableInfo } from '../../cluster/topology.js';
 import type { Env } from '../../env.js';
@@ -18,7 +20,6 @@ import { isOfSlots, isRunning } from '../moves/operation.js';
 import type { NodeRegistry } from '../node-registry.js';
 import type { Planner, Step } from '../planning.js';
 import { type BestCut, bestCut, type WhyWhole } from './best-cut.js';
-import { changingGroups } from './changing.js';
 import { CUTS_AT_ONCE, middleOf, type WantedCut, withCuts } from './cuts.js';
 import { nextMerges, withMerges } from './merges.js';
 import { knowsSplits } from './slots-left.js';
@@ -44,7 +45,7 @@ const BUSY_REST_MS = 60_000;
 export class Growth implements Planner {
   readonly waiting = 'slots that have outgrown a limit are not split yet';
   readonly isUrgent = false;
-  /** When groups were last seen changing. */
+  /** When groups were last seen changing, the earliest first. */
   private readonly changedAtMs = new Map<number, number>();
 
   constructor(
@@ -56,11 +57,16 @@ export class Growth implements Planner {
   /** Notes the groups that are changing. Called before each decision. */
   noteChanges({ tables }: State): void {
     const nowMs = this.env.monotonicMs();
-    for (const [groupId, atMs] of this.changedAtMs)
-      if (atMs + LOADS_MS <= nowMs) this.changedAtMs.delete(groupId);
+    for (const [groupId, atMs] of this.changedAtMs) {
+      if (atMs + LOADS_MS > nowMs) break;
+      this.changedAtMs.delete(groupId);
+    }
     for (const table of tables) {
       const newGroupIds = (table.cuts ?? []).map(({ sisterId }) => sisterId);
-      for (const groupId of [...changingGroups(table), ...newGroupIds]) this.changedAtMs.set(groupId, nowMs);
+      for (const groupId of [...changingGroups(table), ...newGroupIds]) {
+        this.changedAtMs.delete(groupId);
+        this.changedAtMs.set(groupId, nowMs);
+      }
     }
   }
 

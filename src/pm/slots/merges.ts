@@ -5,6 +5,7 @@
  * `guestId`. Each copy takes in the one beside it, so PM first moves the copies of both slots to the same nodes.
  */
 import { invariant } from '../../assert.js';
+import { changingGroups } from '../../cluster/changing-groups.js';
 import { desiredNodeIds, isAsDesired } from '../../cluster/group-members.js';
 import type { GroupInfo, Merge, TableInfo } from '../../cluster/topology.js';
 import { intervalOf, intervalOfGroup, slotAfter, withoutSource } from '../../slot/model/layout.js';
@@ -14,7 +15,6 @@ import { type Change, type State, tableNamed } from '../model.js';
 import type { NodesView } from '../node-removal.js';
 import { slotNamed } from '../slot-named.js';
 import { withMembers } from '../tables.js';
-import { changingGroups } from './changing.js';
 import { asChosen, type LeadersView, sizeOf } from './cuts.js';
 
 /** Merges of one table at a time. */

@@ -2,13 +2,14 @@
  * Splits and merges slots, a few at a time: for operators (moves/operation.ts), and for slots that grew or became small (growth.ts). All nodes
  * get the new topology when one has been split or merged.
  */
+
+import { changingGroups } from '../../cluster/changing-groups.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Env } from '../../env.js';
 import type { Change, State } from '../model.js';
 import { ended, isOfSlots, isRunning, withOperation } from '../moves/operation.js';
 import type { NodeRegistry } from '../node-registry.js';
 import type { Planner, Step } from '../planning.js';
-import { changingGroups } from './changing.js';
 import { doneCuts, type LeadersView, nextCuts, withCuts } from './cuts.js';
 import type { Growth } from './growth.js';
 import { alignedCopies, doneMerges, nextMerges, withMerges } from './merges.js';

@@ -1,10 +1,11 @@
 /** How far an operation is that changes the number of a table's slots, and whether there may be one. */
+
+import { changingGroups } from '../../cluster/changing-groups.js';
 import { FIRST_LEVEL, SPLITS_LEVEL } from '../../cluster/features.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import { PmError } from '../errors.js';
 import { type State, topologyOf } from '../model.js';
 import type { Operation } from '../moves/operation.js';
-import { changingGroups } from './changing.js';
 
 /** How many slots are still to be made or removed. */
 export function slotsLeft({ kind, groupId, slots }: Operation, table: TableInfo): number {

@@ -39,7 +39,8 @@ class Layout {
     });
     if (end !== HASH_SLOTS) return;
     this.slotOfEachHash = new Uint16Array(HASH_SLOTS);
-    for (const { from, slot } of this.inOrder) this.slotOfEachHash.fill(slot, from as number);
+    for (const { from, slot } of this.inOrder)
+      this.slotOfEachHash.fill(slot, from as number, this.intervals[slot]!.to as number);
   }
 
   slotOf(position: Position): number {
@@ -118,8 +119,13 @@ export function intervalOf(table: Slots, slot: number): Interval {
 
 /** The interval of a group's slot; undefined if the table has no such group. */
 export function intervalOfGroup(table: Slots, groupId: number): Interval | undefined {
-  const slot = slotsByGroup(table.groups).get(groupId);
+  const slot = slotOfGroup(table, groupId);
   return slot === undefined ? undefined : intervalOf(table, slot);
+}
+
+/** undefined: the table has no such group. */
+export function slotOfGroup({ groups }: Pick<TableInfo, 'groups'>, groupId: number): number | undefined {
+  return slotsByGroup(groups).get(groupId);
 }
 
 const slotsOfGroups = new WeakMap<readonly GroupInfo[], ReadonlyMap<number, number>>();
@@ -163,9 +169,7 @@ export function withNewSlot(table: TableInfo, cut: Cut, members: readonly GroupM
 
 /** The table after two of its slots are merged. */
 export function withoutSource(table: TableInfo, merge: Merge): TableInfo {
-  const slotOfGroup = (groupId: number): number =>
-    table.groups.findIndex((group) => group.groupId === groupId);
-  const [target, source] = [slotOfGroup(merge.groupId), slotOfGroup(merge.guestId)];
+  const [target, source] = [slotOfGroup(table, merge.groupId)!, slotOfGroup(table, merge.guestId)!];
   const starts = [...startsOf(table)];
   starts[target] = earlierOf(starts[target]!, starts[source]!);
   const { merges = [], ...rest } = table;

@@ -1,5 +1,5 @@
 /** Groups of a table whose slots are being split or merged: nothing else is begun with them. */
-import type { TableInfo } from '../../cluster/topology.js';
+import type { TableInfo } from './topology.js';
 
 export function changingGroups({ cuts = [], merges = [] }: TableInfo): ReadonlySet<number> {
   return new Set([

@@ -1,0 +1,45 @@
+/**
+ * The replicas that a loop has to look at again: of a thousand on a node most sleep, and a replica that sleeps doesn't change.
+ *
+ * The pump knows which ones are awake, and a replica whose group changes in the topology is kept for the next look (replicas.ts).
+ * Now and then the loop gets all, so that a change which woke nothing is seen late, not never.
+ */
+import type { Env } from '../../env.js';
+import type { NodeSlot } from '../world/node-slot.js';
+
+const ALL_EVERY_MS = 5000;
+
+export interface RestlessSource {
+  all(): Iterable<NodeSlot>;
+  awake(): Iterable<NodeSlot>;
+  /** False once the replica was shut or removed. */
+  isHere(slot: NodeSlot): boolean;
+}
+
+export class RestlessSlots {
+  private kept = new Set<NodeSlot>();
+  private allDueMs = Number.NEGATIVE_INFINITY;
+
+  constructor(
+    private readonly env: Pick<Env, 'monotonicMs'>,
+    private readonly source: RestlessSource,
+  ) {}
+
+  /** The next `take` has this replica, even if it sleeps. */
+  keep(slot: NodeSlot): void {
+    this.kept.add(slot);
+  }
+
+  /** Replicas that have been awake at any time since the last call, and those that were kept. */
+  take(): readonly NodeSlot[] {
+    const { kept, source } = this;
+    this.kept = new Set();
+    const nowMs = this.env.monotonicMs();
+    if (nowMs >= this.allDueMs) {
+      this.allDueMs = nowMs + ALL_EVERY_MS;
+      return [...source.all()];
+    }
+    for (const slot of source.awake()) kept.add(slot);
+    return [...kept].filter((slot) => source.isHere(slot));
+  }
+}

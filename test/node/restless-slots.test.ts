@@ -1,0 +1,21 @@
+/** Which replicas a loop gets to look at. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { RestlessSlots } from '../../src/node/replicas/restless-slots.js';
+import type { NodeSlot } from '../../src/node/world/node-slot.js';
+
+test('a loop gets those that are awake or were kept, never one that is gone, and all now and then', () => {
+  const [awake, kept, asleep, gone] = [1, 2, 3, 4].map((replicaId) => ({ replicaId }) as NodeSlot);
+  const all = [awake!, kept!, asleep!];
+  let nowMs = 0;
+  const restless = new RestlessSlots(
+    { monotonicMs: () => nowMs },
+    { all: () => all, awake: () => [awake!], isHere: (slot) => all.includes(slot) },
+  );
+  assert.deepEqual(restless.take(), all);
+  for (const slot of [kept!, awake!, gone!]) restless.keep(slot);
+  assert.deepEqual(restless.take(), [kept, awake]);
+  assert.deepEqual(restless.take(), [awake]);
+  nowMs += 5000;
+  assert.deepEqual(restless.take(), all);
+});

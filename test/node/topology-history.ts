@@ -1,0 +1,71 @@
+/** Topologies that follow each other as PM makes them: copies move, slots are split and merged, tables come and go. */
+import { FEATURE_LEVEL } from '../../src/cluster/features.js';
+import type { GroupInfo, TableInfo, Topology } from '../../src/cluster/topology.js';
+import { type Random, seededRandom } from '../../src/random.js';
+import { hashRangeOf, slotAfter, withNewSlot, withoutSource } from '../../src/slot/model/layout.js';
+
+export const NODES = 5;
+export type Happening = 'move' | 'recover' | 'split' | 'merge' | 'create' | 'drop';
+export const HAPPENINGS: readonly Happening[] = ['move', 'recover', 'split', 'merge', 'create', 'drop'];
+
+export class TopologyHistory {
+  topology: Topology;
+  lastGroupId = 0;
+  private readonly dice: Random;
+
+  constructor(seed: number, slots: number, featureLevel = FEATURE_LEVEL) {
+    this.dice = seededRandom(seed, 0x7090);
+    this.topology = { clusterId: 'c', epoch: 1, featureLevel, nodes: [], tables: [this.newTable(0, slots)] };
+  }
+
+  next(happenings: readonly Happening[] = HAPPENINGS): Topology {
+    const tables = this.tablesAfter(happenings[this.dice.below(happenings.length)]!);
+    this.topology = { ...this.topology, epoch: this.topology.epoch + 1 + this.dice.below(2), tables };
+    return this.topology;
+  }
+
+  private tablesAfter(happening: Happening): readonly TableInfo[] {
+    const { tables, epoch } = this.topology;
+    if (happening === 'create') return [...tables, this.newTable(epoch, 3)];
+    const at = this.dice.below(tables.length);
+    if (happening === 'drop') return tables.filter((_, other) => other !== at || other === 0);
+    return tables.with(at, this.changed(tables[at]!, happening));
+  }
+
+  private changed(table: TableInfo, happening: Happening): TableInfo {
+    const slot = this.dice.below(table.slots);
+    const group = table.groups[slot]!;
+    const { groupId } = group;
+    const member = { nodeId: this.nodeId(), incarnation: this.topology.epoch };
+    if (happening === 'split') {
+      const { first, last } = hashRangeOf(table, slot);
+      if (first === last) return table;
+      return withNewSlot(table, { groupId, at: (first + last + 1) >> 1, sisterId: ++this.lastGroupId }, [
+        member,
+      ]);
+    }
+    if (happening === 'merge') {
+      const next = slotAfter(table, slot);
+      return next === undefined
+        ? table
+        : withoutSource(table, { groupId, guestId: table.groups[next]!.groupId });
+    }
+    const recovery = happening === 'recover' && {
+      recovery: { survivor: member, givenUp: [{ nodeId: 1, incarnation: 0 }] },
+    };
+    const moved: GroupInfo = { groupId, birthNodeIds: group.birthNodeIds, members: [member], ...recovery };
+    return { ...table, groups: table.groups.with(slot, moved) };
+  }
+
+  private newTable(tableId: number, slots: number): TableInfo {
+    const groups = Array.from({ length: slots }, () => ({
+      groupId: ++this.lastGroupId,
+      birthNodeIds: [this.nodeId()],
+    }));
+    return { tableId, name: `t${tableId}`, slots, replicas: 1, mode: 'quorum', groups };
+  }
+
+  private nodeId(): number {
+    return 1 + this.dice.below(NODES);
+  }
+}
