@@ -3,8 +3,9 @@
  *
  * In the end every node takes copies again, and what was begun must end: a copy that has no place would wait for ever, and rightly so.
  */
+
+import { changingGroups } from '../../src/cluster/changing-groups.js';
 import { isRunning } from '../../src/pm/moves/operation.js';
-import { changingGroups } from '../../src/pm/slots/changing.js';
 import type { Random } from '../../src/random.js';
 import { isByRange, slotOf } from '../../src/slot/model/layout.js';
 import type { SimPlacement } from './sim-placement.js';

@@ -8,6 +8,7 @@
 import type { Activity } from '../../src/cluster/activity.js';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type {
+  Boot,
   NodeReport,
   PlacementClient,
   PlacementHandlers,
@@ -177,6 +178,7 @@ export class SimPlacementClient implements PlacementClient {
     private readonly options: {
       readonly name: string;
       readonly zone?: string;
+      readonly boot?: Boot;
       readonly activity: () => Activity | undefined;
     },
     private readonly registrationKey: string,
@@ -239,9 +241,9 @@ export class SimPlacementClient implements PlacementClient {
   private register(pm: PmLife, attempt: number): void {
     const { scheduler } = this.placement;
     const { registrationKey } = this;
-    const { name, zone = '' } = this.options;
+    const { name, zone = '', boot } = this.options;
     const address = { ...addressOf(name, this.placement.isCarried), zone };
-    const known = this.identity ?? {};
+    const known = { ...this.identity, ...(boot && { boot }) };
     scheduler.after(this.placement.delayUs(), 'pm register', pm.life, () => {
       pm.manager.register({ registrationKey, address, ...known, featureLevel: FEATURE_LEVEL }).then(
         (identity) =>

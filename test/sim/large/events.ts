@@ -18,7 +18,6 @@ const ADDED_SHARE = 0.2;
 const SPLIT_SHARE = 0.1;
 const CLIENTS = 10;
 const THINK_US_MAX = 1_000_000;
-const GROWING = 'growing';
 
 export const EVENTS: Readonly<Record<string, LargeEvent>> = {
   start: {
@@ -67,24 +66,23 @@ export const EVENTS: Readonly<Record<string, LargeEvent>> = {
       await world.wait('new nodes', () => added.every(({ node }) => node?.placementUp === true));
       const { moves } = await world.answer(world.manager.operations.rebalance(false));
       await world.settle();
-      return `${count} nodes are added, ${moves.length} copies move there`;
+      return `${count} nodes are added, ${moves.length.toLocaleString('en')} copies move there`;
     },
   },
-  split: {
-    async run(world) {
-      const { manager } = world;
-      const slots = Math.ceil(world.topologySlots * SPLIT_SHARE);
-      await world.answer(manager.createTable({ name: GROWING, slots: 1, replicas: 3, mode: 'quorum' }));
-      await world.wait('the new table', () => world.isLed && world.isKnown);
-      const clients = load(world);
-      await world.answer(manager.operations.setSlots(GROWING, slots));
-      await world.wait('the slots', () => !world.isChanging);
-      for (const client of clients) client.stop();
-      await world.settle();
-      return `a table is split from 1 slot to ${slots} under load`;
-    },
-  },
+  split: { run: (world) => splitNewTable(world, 'growing', Math.ceil(world.topologySlots * SPLIT_SHARE)) },
 };
+
+export async function splitNewTable(world: LargeWorld, name: string, slots: number): Promise<string> {
+  const { manager } = world;
+  await world.answer(manager.createTable({ name, slots: 1, replicas: 3, mode: 'quorum' }));
+  await world.wait('the new table', () => world.isLed && world.isKnown);
+  const clients = load(world, name);
+  await world.answer(manager.operations.setSlots(name, slots));
+  await world.wait('the slots', () => !world.isChanging);
+  for (const client of clients) client.stop();
+  await world.settle();
+  return `a table is split from 1 slot to ${slots.toLocaleString('en')} under load`;
+}
 
 function rackOne(world: LargeWorld): readonly SimMachine[] {
   return world.machines.filter((machine) => world.rackOf(machine) === 1);
@@ -99,11 +97,11 @@ async function restart(world: LargeWorld, machine: SimMachine): Promise<void> {
   await world.wait('a restarted node', () => machine.node?.readiness.waiting() === '' && world.isLed);
 }
 
-function load(world: LargeWorld): readonly SimClient[] {
+function load(world: LargeWorld, table: string): readonly SimClient[] {
   const clients = Array.from({ length: CLIENTS }, (_, at) => {
     const dice = seededRandom(at, 0x10ad);
     const next = (): Next => ({ argv: ['SET', `key${dice.below(100_000)}`, 'value'], settle: () => {} });
-    const settings = { pipeline: 2, thinkUsMax: THINK_US_MAX, table: GROWING };
+    const settings = { pipeline: 2, thinkUsMax: THINK_US_MAX, table };
     return new SimClient(at + 1, 1 + (at % world.machines.length), world, dice, settings, next);
   });
   for (const client of clients) client.start();

@@ -4,6 +4,7 @@
  *
  * Racks are zones: no two copies of a slot stand in the same one.
  */
+import { FEATURE_LEVEL } from '../../../src/cluster/features.js';
 import type { Log } from '../../../src/env.js';
 import { nodeConfigSchema, settingsOf } from '../../../src/node/world/config.js';
 import type { NodeSettings } from '../../../src/node/world/settings.js';
@@ -16,7 +17,7 @@ import { ClientConnection, type ClientEvents } from '../sim-client.js';
 import type { ClientsWorld } from '../sim-clients.js';
 import { SimMachine } from '../sim-machine.js';
 import { type NetworkSettings, SimNetwork } from '../sim-network.js';
-import { SimPlacement, SimPlacementClient } from '../sim-placement.js';
+import { addressOf, SimPlacement, SimPlacementClient } from '../sim-placement.js';
 import { CountedFiles, Traffic } from './traffic.js';
 
 export interface LargeShape {
@@ -35,9 +36,12 @@ const NETWORK: NetworkSettings = {
 };
 /** A slot goes to sleep as soon as it may: ten thousand that are awake for longer cost minutes, and show nothing more. */
 const AWAKE_MS = 1000;
-const POLL_US = 500_000;
-/** Nothing more comes of an event once nothing has happened for longer than the manager waits before it moves leaders. */
-const QUIET_POLLS = 26;
+const POLL_MS = 500;
+/** Each look at all replicas costs about as much as the nodes' own work in that time. */
+const SETTLE_POLL_MS = 2000;
+/** Nothing more comes of an event once nothing has happened for longer than the manager waits before it moves leaders, and between two plans. */
+const QUIET_MS = 12_000;
+const QUIET_MS_A_THOUSAND_SLOTS = 500;
 const SETTLE_MS_MAX = 3_600_000;
 
 export class LargeWorld implements ClientsWorld {
@@ -50,6 +54,8 @@ export class LargeWorld implements ClientsWorld {
   private readonly settings: NodeSettings = settingsOf(nodeConfigSchema.parse({ quiesceAfterMs: AWAKE_MS }));
   private readonly dice = seededRandom(SEED, 2);
   private connectionIds = 0;
+  /** Groups of `addSlotsElsewhere`. */
+  private readonly elsewhere = new Set<number>();
 
   constructor(
     shape: LargeShape,
@@ -79,6 +85,30 @@ export class LargeWorld implements ClientsWorld {
     return machine;
   }
 
+  /** Adds a table whose slots are on a node that never runs: all others know of them, and they cost nothing else. */
+  async addSlotsElsewhere(slots: number): Promise<void> {
+    const name = 'elsewhere';
+    const registration = {
+      registrationKey: name.repeat(4),
+      address: addressOf(name, false),
+      featureLevel: FEATURE_LEVEL,
+    };
+    const { nodeId } = await this.answer(this.manager.register(registration));
+    const committed = this.manager.catalog.commit(({ cluster: { nextTableId: tableId, nextGroupId } }) => {
+      const groups = Array.from({ length: slots }, (_, at) => ({
+        groupId: nextGroupId + at,
+        birthNodeIds: [nodeId],
+      }));
+      for (const { groupId } of groups) this.elsewhere.add(groupId);
+      return {
+        putTable: { tableId, name, slots, replicas: 1, mode: 'quorum', groups },
+        cluster: { nextTableId: tableId + 1, nextGroupId: nextGroupId + slots },
+      };
+    });
+    await this.answer(committed);
+    await this.wait('the topology', () => this.isKnown);
+  }
+
   rackOf({ number }: SimMachine): number {
     return number % this.racks;
   }
@@ -94,12 +124,12 @@ export class LargeWorld implements ClientsWorld {
   }
 
   /** Lets virtual time pass until the condition holds. */
-  async wait(what: string, condition: () => boolean, limitMs = SETTLE_MS_MAX): Promise<void> {
-    const deadlineUs = this.scheduler.nowUs + limitMs * 1000;
+  async wait(what: string, condition: () => boolean, pollMs = POLL_MS): Promise<void> {
+    const deadlineUs = this.scheduler.nowUs + SETTLE_MS_MAX * 1000;
     while (!condition()) {
       if (this.scheduler.nowUs >= deadlineUs)
-        throw new Error(`waited ${limitMs} ms for ${what}: ${this.standing()}`);
-      await this.pass(POLL_US / 1000);
+        throw new Error(`waited ${SETTLE_MS_MAX} ms for ${what}: ${this.standing()}`);
+      await this.pass(pollMs);
     }
   }
 
@@ -107,17 +137,18 @@ export class LargeWorld implements ClientsWorld {
     await this.scheduler.runUntil(this.scheduler.nowUs + ms * 1000);
   }
 
-  /** Every slot is led, all sleep, the manager has nothing to do, and it stays so. Answers when the last thing happened, in virtual time. */
-  async settle(): Promise<number> {
+  /** Every slot is led, all sleep, the manager has nothing to do, and it stays so. */
+  async settle(): Promise<void> {
     let before = '';
-    let polls = 0;
     let sinceMs = this.scheduler.nowMs;
-    await this.wait('the cluster to come to rest', () => {
+    const isOver = (): boolean => {
       const now = this.standing();
-      if (now !== before) [before, polls, sinceMs] = [now, 0, this.scheduler.nowMs];
-      return this.isAtRest() && ++polls > QUIET_POLLS;
-    });
-    return sinceMs;
+      if (now !== before) [before, sinceMs] = [now, this.scheduler.nowMs];
+      const slots = this.placement.topology === undefined ? 0 : this.topologySlots;
+      const quietMs = this.scheduler.nowMs - sinceMs;
+      return quietMs >= QUIET_MS + Math.floor(slots / 1000) * QUIET_MS_A_THOUSAND_SLOTS && this.isAtRest();
+    };
+    await this.wait('the cluster to come to rest', isOver, SETTLE_POLL_MS);
   }
 
   /** Of something that was asked. */
@@ -144,7 +175,9 @@ export class LargeWorld implements ClientsWorld {
     const led = new Set<number>();
     for (const slot of this.replicas()) if (slot.isLeader) led.add(slot.descriptor.groupId);
     const groups = this.placement.topology?.tables.flatMap((table) => table.groups) ?? [];
-    return groups.length > 0 && groups.every(({ groupId }) => led.has(groupId));
+    return (
+      groups.length > 0 && groups.every(({ groupId }) => led.has(groupId) || this.elsewhere.has(groupId))
+    );
   }
 
   get manager() {
@@ -209,7 +242,9 @@ export class LargeWorld implements ClientsWorld {
       },
       placement: (machine, life, key, identity) => {
         const zone = `rack-${this.rackOf(machine)}`;
-        const options = { name: `node-${number}`, zone, activity: () => machine.activity?.take() };
+        // Each start of a node is a change of the topology.
+        const boot = { number: life.ownerId, id: String(life.ownerId) };
+        const options = { name: `node-${number}`, zone, boot, activity: () => machine.activity?.take() };
         return new SimPlacementClient(this.placement, life, options, key, identity);
       },
       commandMs: 0,

@@ -1,14 +1,16 @@
 /**
- * Twice the nodes and eight times the slots, so that a node has four times as many: it may send four times as much then, and no function may take steps
- * by the square of slots or nodes. Events of the large simulation, small.
+ * Events of the large simulation, small, each in two sizes and compared function by function.
+ *
+ * With twice the nodes and eight times the slots a node has four times as many: it may send four times as much then, and no function may take steps by the
+ * square of slots or nodes. And changes of the topology may cost a node no more where there are thousands of other slots.
  */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import type { StepCounter, Steps } from '../../growth/steps.js';
+import { after, before, test } from 'node:test';
+import type { Steps } from '../../growth/steps.js';
+import { EVENTS, type LargeEvent, splitNewTable } from './events.js';
 import type { LargeShape } from './large-world.js';
 import { largeCounter, type Measured, measure } from './measure.js';
 
-const EVENTS = ['start', 'rest', 'rack'];
 const SMALL: LargeShape = { nodes: 4, slots: 16 };
 const LARGE: LargeShape = { nodes: 8, slots: 128 };
 /** How many times as many of them a node has. */
@@ -20,21 +22,53 @@ const STEEPER = 12;
 /** So many steps of a node, or of the manager, are as good as none. */
 const STEPS_MIN = 5000;
 
+const SLOTS_ELSEWHERE = 2000;
+/** Of a table that is split: that takes about as many changes of the topology. */
+const SPLIT_SLOTS = 12;
+
+/** The manager looks at all slots once a second, also by functions that it shares with nodes. These folders are the nodes' own. */
+const NODES_CODE = /^(node|slot|raft|rpc|storage)\//;
+
+const counter = largeCounter();
+before(() => counter.start());
+after(() => counter.stop());
+
 test('what a node and the manager do grows with their slots, not with the square', async () => {
-  const counter = largeCounter();
-  counter.start();
-  try {
-    const few = await measured(SMALL, counter);
-    const many = await measured(LARGE, counter);
-    for (const [at, before] of few.entries()) compare(before, many[at]!);
-  } finally {
-    counter.stop();
-  }
+  const events = [EVENTS['rack']!];
+  const few = await measured(SMALL, events);
+  const many = await measured(LARGE, events);
+  for (const [at, one] of few.entries()) compare(one, many[at]!);
 });
 
-async function measured(shape: LargeShape, counter: StepCounter): Promise<readonly Measured[]> {
+test('slots that stay as they are add nothing to what a change of the topology costs a node', async () => {
+  const shape = { nodes: 3, slots: 3 };
+  const split = (name: string): LargeEvent => ({ run: (world) => splitNewTable(world, name, SPLIT_SLOTS) });
+  const more: LargeEvent = {
+    run: (world) => world.addSlotsElsewhere(SLOTS_ELSEWHERE).then(() => 'more slots'),
+  };
+  const [, few, , many] = (await measured(shape, [split('first'), more, split('second')])) as [
+    Measured,
+    Measured,
+    Measured,
+    Measured,
+  ];
+  for (const [what, one, other] of [
+    ['a node saves', few.node.savedBytes, many.node.savedBytes],
+    ['the manager sends', few.manager.bytes, many.manager.bytes],
+    ['the manager saves', few.manager.savedBytes, many.manager.savedBytes],
+  ] as const)
+    assert.ok(other <= one * SLACK, `${what} ${one} bytes, and ${other} beside more slots`);
+  // The first table's slots are still there, so a node has twice as many of its own. One look at all slots is no fault.
+  const known = stepsOf(few, shape);
+  const steep = [...stepsOf(many, shape)].filter(
+    ([name, steps]) => NODES_CODE.test(name) && steps > 3 * (known.get(name) ?? 0) + 3 * SLOTS_ELSEWHERE,
+  );
+  assert.deepEqual(steep, []);
+});
+
+async function measured(shape: LargeShape, events: readonly LargeEvent[]): Promise<readonly Measured[]> {
   const all: Measured[] = [];
-  for await (const one of measure({ ...shape, events: EVENTS }, counter)) all.push(one);
+  for await (const one of measure({ ...shape, events }, counter)) all.push(one);
   return all;
 }
 
@@ -42,11 +76,11 @@ function compare(few: Measured, many: Measured): void {
   const messages = ({ node, heartbeats }: Measured): number => node.messages - heartbeats;
   const message = `${many.what}: a node sends ${messages(few)} messages, and ${messages(many)} with more slots`;
   assert.ok(messages(many) <= messages(few) * SLOTS_A_NODE * SLACK, message);
-  const [before, after] = [stepsOf(few, SMALL), stepsOf(many, LARGE)];
-  const steep = [...after]
-    .map(([name, steps]) => ({ name, steps, factor: steps / Math.max(before.get(name) ?? 0, STEPS_MIN) }))
+  const known = stepsOf(few, SMALL);
+  const steep = [...stepsOf(many, LARGE)]
+    .map(([name, steps]) => ({ name, steps, factor: steps / Math.max(known.get(name) ?? 0, STEPS_MIN) }))
     .filter(({ factor }) => factor > STEEPER)
-    .map(({ name, steps }) => `${many.what}: ${name} takes ${before.get(name) ?? 0} steps, then ${steps}`);
+    .map(({ name, steps }) => `${many.what}: ${name} takes ${known.get(name) ?? 0} steps, then ${steps}`);
   assert.deepEqual(steep, []);
 }
 

@@ -44,8 +44,8 @@ function row({ what, seconds, node, manager }: Measured): string {
 async function main(): Promise<void> {
   const shape = { nodes: number('nodes', 3, 800), slots: number('slots', 1, 16_384) };
   const functions = number('functions', 0, 1000);
-  const events = values.only.split(',');
-  const unknown = events.find((name) => !(name in EVENTS));
+  const names = values.only.split(',');
+  const unknown = names.find((name) => !(name in EVENTS));
   if (unknown !== undefined)
     throw new Error(
       `--only: there is no event ${JSON.stringify(unknown)}, but ${Object.keys(EVENTS).join(', ')}`,
@@ -66,6 +66,7 @@ async function main(): Promise<void> {
   ];
   console.log(`| ${heads.join(' | ')} |\n|${heads.map((_, at) => (at === 0 ? '---|' : '--:|')).join('')}`);
   const say = values.log ? (line: string) => console.error(line) : undefined;
+  const events = names.map((name) => EVENTS[name]!);
   const counter = largeCounter();
   counter.start();
   for await (const measured of measure({ ...shape, events, say }, counter)) {
@@ -74,6 +75,9 @@ async function main(): Promise<void> {
       console.log(`    ${Math.round(steps).toLocaleString('en').padStart(15)} ${name}`);
   }
   counter.stop();
+  const { userCPUTime, systemCPUTime, maxRSS } = process.resourceUsage();
+  const seconds = Math.round((userCPUTime + systemCPUTime) / 1e6);
+  console.log(`\n${seconds} s of processor time, ${Math.round(maxRSS / 1000)} MB of memory`);
 }
 
 await main().catch((why: Error) => {

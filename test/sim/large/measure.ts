@@ -1,7 +1,7 @@
 /** Lets events befall a large cluster, and counts what each costs a node and the manager. */
 import { StepCounter } from '../../growth/steps.js';
 import type { Owner } from '../scheduler.js';
-import { EVENTS } from './events.js';
+import { EVENTS, type LargeEvent } from './events.js';
 import { type LargeShape, LargeWorld } from './large-world.js';
 
 /** Of each node, on the average, or of the manager. */
@@ -15,7 +15,6 @@ export interface Cost {
 }
 
 export interface Measured {
-  readonly name: string;
   readonly what: string;
   /** Of virtual time. */
   readonly seconds: number;
@@ -28,8 +27,8 @@ export interface Measured {
 }
 
 export interface MeasureOptions extends LargeShape {
-  /** Names of events; a start comes before them in any case. */
-  readonly events: readonly string[];
+  /** A start comes before them in any case. */
+  readonly events: readonly LargeEvent[];
   readonly say?: ((line: string) => void) | undefined;
 }
 
@@ -42,20 +41,20 @@ export function largeCounter(): StepCounter {
 export async function* measure(options: MeasureOptions, counter: StepCounter): AsyncGenerator<Measured> {
   const world = new LargeWorld(options, options.say);
   try {
-    for (const name of new Set(['start', ...options.events])) {
+    for (const event of new Set([EVENTS['start']!, ...options.events])) {
       world.traffic.take();
       counter.take();
       const { nowMs } = world.scheduler;
-      const what = await EVENTS[name]!.run(world);
+      const what = await event.run(world);
       const seconds = (world.scheduler.nowMs - nowMs) / 1000;
-      yield { name, what, seconds, ...costsOf(world, counter) };
+      yield { what, seconds, ...costsOf(world, counter) };
     }
   } finally {
     world.stop();
   }
 }
 
-function costsOf(world: LargeWorld, counter: StepCounter): Omit<Measured, 'name' | 'what' | 'seconds'> {
+function costsOf(world: LargeWorld, counter: StepCounter): Omit<Measured, 'what' | 'seconds'> {
   const functions = [...counter.take()].sort(([, one], [, other]) => other - one);
   const { nodes, manager, heartbeats } = world.traffic.take();
   const count = world.machines.length;
