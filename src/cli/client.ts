@@ -7,7 +7,7 @@ import { z } from 'zod';
 import { collect, environmentName, loadConfig } from '../config.js';
 import { pause, silentLog } from '../env.js';
 import { maxOf } from '../lists.js';
-import { AdminClient, AdminError } from '../rpc/admin-client.js';
+import { AdminClient, type AdminClientOptions, AdminError } from '../rpc/admin-client.js';
 import type { AdminCluster } from '../rpc/admin-wire.js';
 import { type Security, securityOf } from '../rpc/credentials.js';
 import { systemEnv } from '../system-env.js';
@@ -34,21 +34,25 @@ export function addClientOptions(command: Command): Command {
     .option('--tls-ca-file <file>', "PEM certificate of the cluster's authority");
 }
 
-/** Runs `use` with a client for the PM that the options and the environment name, or else for the cluster that this machine belongs to, or
- * that of `npm start`. */
-export async function withAdmin<T>(
-  options: Readonly<Record<string, unknown>>,
-  use: (client: AdminClient, security: Security) => Promise<T>,
-): Promise<T> {
+/** How to reach the PM that the options and the environment name, or else the cluster that this machine belongs to, or that of `npm start`. */
+export async function clientOptions(options: Readonly<Record<string, unknown>>): Promise<AdminClientOptions> {
   const isNamed = Object.keys(clientSchema.shape)
     .flatMap((key) => [key, `${key}File`])
     .some((key) => options[key] !== undefined || process.env[environmentName(key)] !== undefined);
   const own = isNamed ? {} : ((await ownCluster()) ?? { pm: startedManagers(DEFAULT_PM) });
   const config = loadConfig(clientSchema, { flags: { ...own, ...options }, env: process.env });
-  const security = securityOf(config);
-  const client = new AdminClient({ addresses: config.pm, security, env: systemEnv(silentLog) });
+  return { addresses: config.pm, security: securityOf(config), env: systemEnv(silentLog) };
+}
+
+/** Runs `use` with a client for that PM. */
+export async function withAdmin<T>(
+  options: Readonly<Record<string, unknown>>,
+  use: (client: AdminClient, security: Security) => Promise<T>,
+): Promise<T> {
+  const reach = await clientOptions(options);
+  const client = new AdminClient(reach);
   try {
-    return await use(client, security);
+    return await use(client, reach.security);
   } finally {
     client.close();
   }

@@ -1,16 +1,18 @@
 /**
- * `talus pm`: one placement manager in the foreground; `talus pm recover`: pm-recover.ts.
+ * `talus pm`: one placement manager in the foreground; `talus pm move`: pm-move.ts; `talus pm recover`: pm-recover.ts.
  */
 import type { Command } from 'commander';
 import { addConfigOptions, loadConfig } from '../config.js';
 import { pmConfigSchema } from '../pm/config.js';
+import { registerMove } from './pm-move.js';
 import { registerRecover } from './pm-recover.js';
 
 export function registerPm(program: Command): void {
   const command = program
     .command('pm')
-    .description('run a placement manager (PM) in the foreground, or recover its metadata')
+    .description('run a placement manager (PM) in the foreground, or move or recover its metadata')
     .enablePositionalOptions();
+  registerMove(command);
   registerRecover(command);
   addConfigOptions(command, pmConfigSchema).action(async (options: { readonly config?: string }) => {
     const notes: string[] = [];

@@ -11,7 +11,8 @@
  *   4  a group that lost its majority may go on with one member, alone
  *   5  slots may be split and merged
  *   6  RESTORE reads values of Redis 8.6 to 8.10; slots tell whether what a unit has read is still so; filters and
- *      sketches; JSON documents; a change of the topology leaves out the starts of slots that stay
+ *      sketches; JSON documents; a change of the topology leaves out the starts of slots that stay; the manager's
+ *      metadata in a slot
  */
 export const FEATURE_LEVEL = 6;
 
@@ -35,6 +36,8 @@ export const UNLOGGED_READS_LEVEL = 6;
 export const FILTERS_LEVEL = 6;
 /** Nodes below it need all `starts` of a table with each change of it. */
 export const KEPT_STARTS_LEVEL = 6;
+/** Nodes below it can't hold the manager's metadata, and don't follow it to another home. */
+export const MANAGER_LEVEL = 6;
 /** Nodes below it don't take the mark of a traced request. */
 export const TRACES_LEVEL = 4;
 /** Nodes below it ignore users, and let every client do everything. */

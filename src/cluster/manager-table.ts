@@ -7,7 +7,7 @@ import type { TableInfo } from './topology.js';
 export const MANAGER_TABLE = '@manager';
 
 /** Enough to survive the loss of two nodes; there are fewer while there are fewer machines. */
-const MANAGER_COPIES = 5;
+export const MANAGER_COPIES = 5;
 
 /** Begins on one node; PM gives it its other copies as machines come. */
 export function managerTable(tableId: number, groupId: number, nodeId: number): TableInfo {

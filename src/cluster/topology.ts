@@ -96,6 +96,8 @@ export interface TableInfo {
   readonly newestGroupId?: number;
   /** Used by PM only: how many slots there were before it split some by itself. It merges them again down to that number. */
   readonly chosenSlots?: number;
+  /** Set on the manager's own table where `talus pm move` has made it: its empty slot waits for the metadata of the old home. */
+  readonly movedIn?: true;
   /** One group for each slot, in slot order. */
   readonly groups: readonly GroupInfo[];
 }

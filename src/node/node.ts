@@ -365,7 +365,7 @@ export class Node implements SessionHost {
     this.outbox = new Outbox(transport, this.receivers.codec);
   }
 
-  /** Starts a new placement manager here from the given topology, after the former one was lost. Rejects unless its epoch is the newest. */
+  /** Starts a new placement manager here from the given topology, after the former one was lost or has left its home. Rejects unless its epoch is the newest. */
   async beginManager(topology: Topology): Promise<void> {
     const { clusterId, epoch } = topology;
     if (clusterId !== this.clusterId) throw new Error(`the node belongs to cluster ${this.clusterId}`);

@@ -12,7 +12,7 @@ import { RespServer } from '../resp/server.js';
 import { ReplyWriter } from '../resp/writer.js';
 import { isLoopback, type Security, securityOf } from '../rpc/credentials.js';
 import { GrpcTransport } from '../rpc/grpc-transport.js';
-import { managerAddresses } from '../rpc/manager-addresses.js';
+import { carriedManagers } from '../rpc/manager-addresses.js';
 import type { OpsHttp } from '../rpc/ops-http.js';
 import { type PeerServer, startPeerServer } from '../rpc/peer-service.js';
 import { GrpcPlacementClient } from '../rpc/placement-client.js';
@@ -252,7 +252,7 @@ class NodeProcess {
         this.placement = new GrpcPlacementClient({
           addresses: config.pm,
           leading: () => (this.node as Node | undefined)?.manager.leaderAddress,
-          learnt: () => managerAddresses((this.node as Node | undefined)?.topology().topology.nodes ?? []),
+          learnt: () => carriedManagers((this.node as Node | undefined)?.topology().known),
           security,
           env,
           registrationKey,
@@ -313,7 +313,7 @@ class NodeProcess {
     // Peers connect while the node is still being opened, so `this.node` may be unset.
     const topology = (): Topology | undefined => (this.node as Node | undefined)?.topology().known;
     const slots = ledSlotsOf(() => this.node as Node | undefined);
-    const followPm = (address: string): void => this.placement?.follow(address);
+    const followPm = (address: string, epoch: number): void => this.placement?.follow(address, epoch);
     const beginManager = config.manager
       ? (newer: Topology): Promise<void> => this.node.beginManager(newer)
       : undefined;

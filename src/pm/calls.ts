@@ -8,7 +8,7 @@
  */
 import {
   type handleUnaryCall,
-  type Metadata,
+  Metadata,
   type ServiceDefinition,
   type ServiceError,
   status,
@@ -16,6 +16,7 @@ import {
 import type { Env } from '../env.js';
 import type { Security } from '../rpc/credentials.js';
 import { callFailure, GrpcClient } from '../rpc/grpc-client.js';
+import { LEADER_ADDRESS } from '../rpc/placement-wire.js';
 import { PmError } from './errors.js';
 
 export interface CallsOptions {
@@ -66,9 +67,13 @@ export class Calls {
     this.channels.clear();
   }
 
-  /** The status that the caller gets for an error. */
-  failure(method: string, error: unknown): { code: number; details: string } {
-    if (error instanceof PmError) return { code: error.grpcStatus, details: error.message };
+  /** The status that the caller gets for an error, with the address where it should ask instead. */
+  failure(method: string, error: unknown): { code: number; details: string; metadata?: Metadata } {
+    if (error instanceof PmError) {
+      const metadata = new Metadata();
+      if (error.leaderAddress !== undefined) metadata.set(LEADER_ADDRESS, error.leaderAddress);
+      return { code: error.grpcStatus, details: error.message, metadata };
+    }
     if (isServiceError(error)) return { code: error.code, details: callFailure(error) };
     const stack = error instanceof Error ? error.stack : undefined;
     this.options.env.log.error('call failed', { method, error: String(error), stack });

@@ -6,10 +6,12 @@
  * After a conflict or an unknown outcome the store is read back: the write has happened if the cluster record has its `commitId`.
  *
  * Commits run one after another. The image only moves forward, by revision, and keeps answering reads while the store is away.
+ * A home with the mark of a move (home/mark.ts) has no state to read or to change.
  */
 import { invariant } from '../assert.js';
 import type { Env } from '../env.js';
 import { PmError } from './errors.js';
+import { markError } from './home/mark.js';
 import {
   applyChange,
   type Change,
@@ -50,7 +52,7 @@ export class Catalog {
   private readonly records = new Map<string, StoreRecord>();
   private revision = 0;
   private current: State | undefined;
-  /** When this PM was last elected, on the monotonic clock, and the nodes that there were. */
+  /** When this PM was last elected or its metadata arrived, on the monotonic clock, and the nodes that there were. */
   began: { readonly atMs: number; readonly nodeIds: readonly number[] } | undefined;
   private tail: Promise<unknown> = Promise.resolve();
   private readonly watch: Watch;
@@ -62,13 +64,19 @@ export class Catalog {
     });
   }
 
-  /** Undefined until the store was reached and some PM has led once. */
+  /** Undefined until the store was reached and some PM has led once, and while it has the mark of a move. */
   get state(): State | undefined {
+    return this.current?.cluster.move === undefined ? this.current : undefined;
+  }
+
+  /** As `state`, also with the mark of a move. */
+  get stored(): State | undefined {
     return this.current;
   }
 
-  /** The state, or UNAVAILABLE while the store has never been reached. */
+  /** The state, or UNAVAILABLE with the reason why there is none. */
   reached(): State {
+    this.refuseMarked();
     if (this.current !== undefined) return this.current;
     const { trouble = 'the metadata store has not been reached yet' } = this.options.store;
     throw new PmError('UNAVAILABLE', trouble);
@@ -82,11 +90,8 @@ export class Catalog {
   begin(): Promise<void> {
     return this.enqueue(async () => {
       await this.reload();
-      // Where it may be founded anew, what is missing in the store is missing, whatever this PM remembers.
-      const isMissing = this.options.founding !== undefined && !this.records.has(CLUSTER_KEY);
-      if (this.current === undefined || isMissing) await this.found();
-      const nodeIds = this.current?.nodes.map(({ nodeId }) => nodeId) ?? [];
-      this.began = { atMs: this.options.env.monotonicMs(), nodeIds };
+      if (this.current === undefined || this.isToBeFounded) await this.found();
+      this.noteBeginning();
     });
   }
 
@@ -107,6 +112,21 @@ export class Catalog {
     });
   }
 
+  /** Where metadata may be founded anew, what is missing in the store is missing, whatever this PM remembers. */
+  private get isToBeFounded(): boolean {
+    return this.options.founding !== undefined && !this.records.has(CLUSTER_KEY);
+  }
+
+  private noteBeginning(): void {
+    const nodeIds = this.state?.nodes.map(({ nodeId }) => nodeId) ?? [];
+    this.began = { atMs: this.options.env.monotonicMs(), nodeIds };
+  }
+
+  private refuseMarked(): void {
+    const move = this.current?.cluster.move;
+    if (move !== undefined) throw markError(move);
+  }
+
   private enqueue<T>(run: () => Promise<T>): Promise<T> {
     const result = this.tail.then(run);
     this.tail = result.catch(() => undefined);
@@ -115,11 +135,14 @@ export class Catalog {
 
   private async tryCommit(decide: (state: State) => Change | undefined): Promise<State | undefined> {
     const { store } = this.options;
+    this.refuseMarked();
     const fence = this.options.fence();
     if (fence === undefined)
       throw new PmError('UNAVAILABLE', `nothing was changed: ${store.trouble ?? 'this PM does not lead'}`);
     const state = this.current;
-    if (state === undefined) throw new PmError('UNAVAILABLE', 'nothing was changed: metadata not read yet');
+    // What a node's manager remembers of an earlier slot must not become the metadata of a new one.
+    if (state === undefined || this.isToBeFounded)
+      throw new PmError('UNAVAILABLE', 'nothing was changed: metadata not read yet');
     const change = decide(state);
     if (change === undefined) return state;
     const cluster: ClusterRecord = {
@@ -224,7 +247,10 @@ export class Catalog {
   private publish(state: State): void {
     const unchanged = this.current?.cluster.commitId === state.cluster.commitId && this.current !== undefined;
     if (unchanged && this.current?.cluster.epoch === state.cluster.epoch) return;
+    const hasArrived = this.current?.cluster.move !== undefined && state.cluster.move === undefined;
     this.current = state;
+    // No node has reported here yet, as after an election.
+    if (hasArrived) this.noteBeginning();
     this.options.onState(state);
   }
 }

@@ -9,6 +9,7 @@ import { collectDefaultMetrics, Gauge, Registry } from 'prom-client';
 import { userTables } from '../cluster/manager-table.js';
 import type { GroupInfo } from '../cluster/topology.js';
 import type { Verdict } from '../rpc/ops-http.js';
+import { markText } from './home/mark.js';
 import type { Leadership } from './leader.js';
 import type { Manager } from './manager.js';
 import { missingCopies } from './risks.js';
@@ -36,6 +37,8 @@ export function healthOf(manager: Manager, leadership: Leadership): Health {
 function readiness(manager: Manager, leadership: Leadership, draining: boolean): Verdict {
   if (draining) return { ok: false, reasons: ['stopping'] };
   const { trouble } = leadership;
+  const move = manager.catalog.stored?.cluster.move;
+  if (move !== undefined) return { ok: false, reasons: [markText(move)] };
   if (manager.catalog.state === undefined)
     return { ok: false, reasons: ['metadata not read yet', ...(trouble === undefined ? [] : [trouble])] };
   const { notice } = manager.rivals;

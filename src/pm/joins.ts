@@ -12,6 +12,7 @@ import {
 import { type JoinRequest, type JoinResponse, joinService } from '../join/join-wire.js';
 import { refusalOf } from '../join/ticket.js';
 import { adminService } from '../rpc/admin-wire.js';
+import { moveService } from '../rpc/move-client.js';
 import { placementService } from '../rpc/placement-wire.js';
 import { decodeText, readSecretFile } from '../written-by-people.js';
 import { Calls, type CallsOptions, READ } from './calls.js';
@@ -52,7 +53,7 @@ export class Joins {
       Join: this.calls.unary('Join', READ, (request: JoinRequest) => this.welcome(request)),
     };
     for (const server of [members, uncertified]) server.addService(joinService(), handlers);
-    for (const service of [adminService(), placementService()])
+    for (const service of [adminService(), placementService(), moveService()])
       uncertified.addService(service, refuseAll(service));
   }
 

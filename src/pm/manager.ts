@@ -19,8 +19,10 @@ import { Catalog, type CatalogOptions } from './catalog.js';
 import { copyGrowth } from './copy-growth.js';
 import { databaseOf } from './databases.js';
 import { PmError } from './errors.js';
+import { Home } from './home/home.js';
+import { markText } from './home/mark.js';
 import { MissingNodes } from './missing-nodes.js';
-import { type State, topologyOf } from './model.js';
+import { type ClusterRecord, type State, topologyOf } from './model.js';
 import { Mover } from './moves/mover.js';
 import { Operations } from './moves/operations.js';
 import { NewestMetadata } from './newest-metadata.js';
@@ -67,7 +69,7 @@ export interface ManagerOptions extends PasswordHashing {
   /** Asks the PM at an address about its cluster. */
   readonly askPm?: (address: string) => Promise<AdminCluster>;
   /** Sends this PM's address to a node that has no session here. */
-  readonly tellNode?: (node: NodeInfo, clusterId: string) => Promise<void>;
+  readonly tellNode?: (node: NodeInfo, cluster: ClusterRecord) => Promise<void>;
   /** Whether the node that carries this PM reaches another one. */
   readonly isReachable?: ((nodeId: number) => boolean) | undefined;
   /** Name of the node that shall lead all it holds; a new table's slots are led by it from the start. */
@@ -88,6 +90,7 @@ export class Manager {
   readonly slotRecovery: SlotRecovery;
   readonly rivals: Rivals;
   readonly growth: Growth;
+  readonly home: Home;
   private readonly metadata: NewestMetadata;
   private readonly balancer: Balancer;
   private topologyNow: Topology | undefined;
@@ -116,6 +119,7 @@ export class Manager {
     this.nodeChanges = new NodeChanges(env, catalog, nodeRegistry, metadata);
     this.operations = new Operations(env, catalog, nodeRegistry, this.nodeChanges, metadata);
     this.slotRecovery = new SlotRecovery(env, catalog, nodeRegistry, metadata);
+    this.home = new Home(store, catalog, metadata, (state) => this.placementView(state));
     this.missingNodes = new MissingNodes(env, nodeRegistry, options.tellNode ?? (async () => {}));
     this.growth = new Growth(env, options.growth ?? { bytes: 0, ops: 0, slots: 0 }, nodeRegistry);
     this.planning = new Planning(env, catalog, metadata, [
@@ -149,7 +153,7 @@ export class Manager {
   }
 
   private get isLeading(): boolean {
-    return this.options.fence() !== undefined;
+    return this.options.fence() !== undefined && this.catalog.state !== undefined;
   }
 
   /** This PM has just begun to lead, and not all nodes have reported to it yet. */
@@ -303,6 +307,11 @@ export class Manager {
   }
 
   private announce(state: State): void {
+    const { move } = state.cluster;
+    if (move !== undefined) {
+      this.options.env.log.warn('this PM decides nothing', { why: markText(move) });
+      return this.nodeRegistry.endAll(markText(move));
+    }
     this.topologyNow = topologyOf(state);
     for (const session of this.nodeRegistry.sessions()) session.sendTopology(this.topologyNow);
   }
@@ -333,7 +342,7 @@ export class Manager {
 
   /** Resolves when all living nodes know the newest state: a client may go to any of them right after a change. */
   untilAllKnow(): Promise<void> {
-    return this.nodeRegistry.untilAllKnow(this.state().cluster.epoch);
+    return this.nodeRegistry.untilAllKnow(this.catalog.state?.cluster.epoch ?? 0);
   }
 
   private async awaitLeader(groupId: number, nodeId: number): Promise<void> {

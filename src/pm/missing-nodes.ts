@@ -1,11 +1,11 @@
 /**
- * Sends PM's address to nodes of this cluster that have no session here. When PM was founded anew on another machine, their configuration names
- * the old one. A node that has a session with another PM keeps that.
+ * Sends PM's address to nodes of this cluster that have no session here. When PM was moved, or founded anew on another machine, their configuration names
+ * the old one. A node that has a session with another PM keeps that, unless that PM's metadata is older.
  */
 import { latestAtEachAddress } from '../cluster/addresses.js';
 import type { NodeInfo } from '../cluster/topology.js';
 import type { Env } from '../env.js';
-import type { State } from './model.js';
+import type { ClusterRecord, State } from './model.js';
 import type { NodeRegistry } from './node-registry.js';
 
 /** A node is sent the address when it hasn't connected for this long, and again after each further rest. */
@@ -19,7 +19,7 @@ export class MissingNodes {
     private readonly env: Pick<Env, 'monotonicMs'>,
     private readonly nodeRegistry: Pick<NodeRegistry, 'isAlive'>,
     /** Rejects where the node can't be reached. */
-    private readonly tell: (node: NodeInfo, clusterId: string) => Promise<void>,
+    private readonly tell: (node: NodeInfo, cluster: ClusterRecord) => Promise<void>,
   ) {}
 
   /** Called by each tick; `state` is undefined while this PM doesn't lead. */
@@ -36,7 +36,7 @@ export class MissingNodes {
     for (const node of due) {
       this.dueMs.set(node.nodeId, nowMs + REST_MS);
       // The call fails when the node is down or of an earlier version.
-      void this.tell(node, state.cluster.clusterId).catch(() => {});
+      void this.tell(node, state.cluster).catch(() => {});
     }
   }
 }

@@ -21,6 +21,7 @@ import {
   type UserInfo,
 } from '../cluster/topology.js';
 import { minOf, pushAll } from '../lists.js';
+import type { MoveMark } from './home/mark.js';
 import type { Operation } from './moves/operation.js';
 import type { StoreRecord, StoreWrite } from './store.js';
 import { decodeTables, isInParts, tableDeletes, tableWrites } from './table-records.js';
@@ -39,6 +40,8 @@ export const DEFAULT_TABLE_NAME = 'default';
 export const MODEL_VERSION = 1;
 const VERSION_WITH_PARTS = 2;
 const VERSION_WITH_SPLITS = 3;
+/** Earlier versions don't know the mark of a move, and would go on deciding: this number stops them. */
+const VERSION_WITH_MARK = 4;
 /** A node that was away for more drops than this keeps the data of the oldest. */
 export const DROPPED_TABLES_MAX = 10_000;
 
@@ -55,6 +58,8 @@ export interface ClusterRecord {
   readonly droppedTableIds?: readonly number[];
   /** Hash of the configured password that table default was last given. */
   readonly obeyedPasswordHash?: string;
+  /** Set while the metadata is awaited here, and once it has left: nothing is decided then. */
+  readonly move?: MoveMark;
   /** Random, new in each transaction: shows whose transaction was the last one. */
   readonly commitId: string;
 }
@@ -99,6 +104,7 @@ export interface Change {
       | 'nextOperationId'
       | 'droppedTableIds'
       | 'obeyedPasswordHash'
+      | 'move'
     >
   >;
   readonly putNode?: NodeRecord;
@@ -135,9 +141,11 @@ export function decodeState(records: readonly StoreRecord[]): State | undefined 
   if (clusterRecord === undefined) return undefined;
   const cluster = JSON.parse(clusterRecord.value) as ClusterRecord;
   const { version } = cluster;
-  invariant(version >= MODEL_VERSION && version <= VERSION_WITH_SPLITS, 'metadata of another version', {
+  invariant(version >= MODEL_VERSION && version <= VERSION_WITH_MARK, 'metadata of another version', {
     found: version,
   });
+  // The other records may be half written.
+  if (cluster.move?.kind === 'awaited') return { ...emptyState(cluster.clusterId), cluster };
   const under = (prefix: string): readonly StoreRecord[] =>
     records.filter(({ key }) => key.startsWith(prefix));
   return {
@@ -179,7 +187,7 @@ export function writesOf(
 /** All records, the cluster's own first. */
 export function stateWrites(state: State): readonly StoreWrite[] {
   const { nodes, removedNodes, tables, users, operations } = state;
-  const cluster = { ...state.cluster, version: versionFor(tables) };
+  const cluster = { ...state.cluster, version: versionFor(state.cluster, tables) };
   const only = (change: Change): readonly StoreWrite[] => writesOf(cluster, change, state).slice(1);
   return [
     ...writesOf(cluster, {}, state),
@@ -200,7 +208,7 @@ export function applyChange(state: State, cluster: ClusterRecord, change: Change
     ? withOwners(replaced(state.tables, putTable, (table) => table.tableId))
     : state.tables.filter((table) => table.tableId !== dropTableId);
   return {
-    cluster: { ...cluster, version: versionFor(tables) },
+    cluster: { ...cluster, version: versionFor(cluster, tables) },
     nodes: nodes.filter((node) => node.nodeId !== removeNode?.nodeId),
     removedNodes: removeNode ? replaced(state.removedNodes, removeNode, idOf) : state.removedNodes,
     tables,
@@ -214,7 +222,8 @@ export function isReshaped({ by, cuts, merges, starts }: TableInfo): boolean {
   return (by ?? cuts ?? merges ?? starts) !== undefined;
 }
 
-function versionFor(tables: readonly TableInfo[]): number {
+function versionFor({ move }: ClusterRecord, tables: readonly TableInfo[]): number {
+  if (move !== undefined) return VERSION_WITH_MARK;
   if (tables.some(isReshaped)) return VERSION_WITH_SPLITS;
   return tables.some(isInParts) ? VERSION_WITH_PARTS : MODEL_VERSION;
 }

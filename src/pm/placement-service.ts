@@ -5,7 +5,7 @@
  * node has not taken the last message, a newer topology waits, alone, replacing the one that waited before; transfer orders are hints and
  * are dropped.
  */
-import { Metadata, type ServerDuplexStream, type UntypedServiceImplementation } from '@grpc/grpc-js';
+import type { ServerDuplexStream, UntypedServiceImplementation } from '@grpc/grpc-js';
 import type { Activity } from '../cluster/activity.js';
 import { FIRST_LEVEL } from '../cluster/features.js';
 import type { Topology, TransferOrder } from '../cluster/topology.js';
@@ -15,7 +15,6 @@ import {
   decodeReport,
   type GetMembershipResponse,
   type Hello,
-  LEADER_ADDRESS,
   type OpenDatabaseRequest,
   type OpenDatabaseResponse,
   type RegisterRequest,
@@ -184,10 +183,7 @@ class StreamSession implements NodeSession {
   private refuse(error: unknown): void {
     if (this.ended) return;
     this.detach();
-    const metadata = new Metadata();
-    const leader = error instanceof PmError ? error.leaderAddress : undefined;
-    if (leader !== undefined) metadata.set(LEADER_ADDRESS, leader);
-    this.stream.emit('error', { ...this.options.calls.failure('Session', error), metadata });
+    this.stream.emit('error', this.options.calls.failure('Session', error));
   }
 
   private detach(): void {

@@ -175,6 +175,8 @@ function addressOf({ host, peerPort }: NodeInfo): string {
 export async function writeMetadata(store: MetadataStore, state: State): Promise<void> {
   const there = await store.list(METADATA_PREFIX);
   const before = decodeState(there.records);
+  if (before?.cluster.move !== undefined)
+    throw new Error('talus pm move has used this store: name an empty data-dir, or another prefix in etcd');
   if (before !== undefined && before.nodes.length + before.tables.length > 0) {
     const { clusterId } = before.cluster;
     throw new Error(

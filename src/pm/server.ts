@@ -15,6 +15,7 @@ import { hostPort, isLoopback, type Security } from '../rpc/credentials.js';
 import { MESSAGE_BYTES_MAX } from '../rpc/grpc-client.js';
 import { type GrpcListener, listenGrpc } from '../rpc/grpc-listener.js';
 import { managerAddresses } from '../rpc/manager-addresses.js';
+import { moveService } from '../rpc/move-client.js';
 import { type OpsHttp, type OpsHttpOptions, startOpsHttp } from '../rpc/ops-http.js';
 import { loadPlacementProto } from '../rpc/placement-wire.js';
 import { loadProto, serviceDefinition } from '../rpc/proto.js';
@@ -25,9 +26,11 @@ import { type BoardSite, boardSite } from './board/site.js';
 import { Calls } from './calls.js';
 import type { PmConfig } from './config.js';
 import { type Health, healthOf } from './health.js';
+import { homeHandlers, settingsOf } from './home/service.js';
 import { type JoinFiles, type JoinOptions, Joins } from './joins.js';
 import { Leadership } from './leader.js';
 import { Manager, type ManagerOptions } from './manager.js';
+import type { ClusterRecord } from './model.js';
 import { type PlacementOptions, placementHandlers } from './placement-service.js';
 import type { GrowthLimits } from './slots/growth.js';
 import type { MetadataStore } from './store.js';
@@ -140,8 +143,8 @@ function joinManager(
     trouble: () => joined.leadership?.trouble,
     askPm: (address) => clusterAt(address, security, env),
     ...(tellNode && {
-      tellNode: ({ host, peerPort }: NodeInfo, clusterId: string) =>
-        tellNode(hostPort(host, peerPort), { address, clusterId }, security, env),
+      tellNode: ({ host, peerPort }: NodeInfo, { clusterId, epoch }: ClusterRecord) =>
+        tellNode(hostPort(host, peerPort), { address, clusterId, epoch }, security, env),
     }),
     preferredLeader: config.preferredLeader,
   });
@@ -210,14 +213,16 @@ function addServices(
   };
   const sessions = placementHandlers({ manager, calls: placement, otherLeader, clusterId, heard });
   server.addService(placementDefinition, sessions);
+  const moves = new Calls({ service: moveService(), security, env, tokenRequired: true, otherLeader });
+  server.addService(moveService(), homeHandlers(manager.home, moves, settingsOf(config)));
   const serving = { '': 'SERVING', [ADMIN_SERVICE]: 'SERVING', [PLACEMENT_SERVICE]: 'SERVING' } as const;
   new HealthImplementation(serving).addToServer(server);
   const described = { ...adminProto, ...placementProto, ...loadProto('grpc/health/v1/health.proto') };
   new ReflectionService(described).addToServer(server);
-  if (uncertified === undefined) return { calls: [admin, placement], site };
+  if (uncertified === undefined) return { calls: [admin, placement, moves], site };
   const joins = new Joins({ ...{ security, env, otherLeader }, files: config, ...namesAndManagers(manager) });
   joins.serveOn(server, uncertified);
-  return { calls: [admin, placement, joins.calls], site };
+  return { calls: [admin, placement, moves, joins.calls], site };
 }
 
 function namesAndManagers(manager: Manager): Pick<JoinOptions, 'isTaken' | 'managers'> {

@@ -3,7 +3,7 @@
  * be connected to is passed over. A call that may have reached a PM is never repeated by itself.
  */
 
-import { status as grpcStatus } from '@grpc/grpc-js';
+import { status as grpcStatus, type ServiceDefinition } from '@grpc/grpc-js';
 import type { Env } from '../env.js';
 import { pushAll } from '../lists.js';
 import {
@@ -60,12 +60,44 @@ const PAGE_SLOTS = 2000;
 const CONNECT_FAILURE =
   /ECONNREFUSED|No connection established|Name resolution failed|EHOSTUNREACH|ENETUNREACH/;
 
-export class AdminClient {
+/** Calls one service at the first PM that can be connected to. */
+export class PmClient {
   private readonly clients: readonly GrpcClient[];
 
-  constructor(private readonly options: AdminClientOptions) {
-    const service = adminService();
+  constructor(
+    service: ServiceDefinition,
+    private readonly options: AdminClientOptions,
+  ) {
     this.clients = options.addresses.map((address) => new GrpcClient(service, address, options.security));
+  }
+
+  close(): void {
+    for (const client of this.clients) client.close();
+  }
+
+  protected async call<Response>(method: string, request: object): Promise<Response> {
+    const { addresses, env, timeoutMs } = this.options;
+    let last: AdminError | undefined;
+    for (const [index, client] of this.clients.entries()) {
+      try {
+        return await client.unary<Response>(method, request, env.wallMs() + (timeoutMs ?? 10_000));
+      } catch (error) {
+        if (!isConnectFailure(error)) throw adminError(error);
+        const tls = tlsTrouble(callFailure(error));
+        const tried = addresses.slice(0, index + 1).join(', ');
+        last = new AdminError(
+          'UNAVAILABLE',
+          tls === undefined ? `no PM answers at ${tried}` : `the PM at ${addresses[index]} ${tls}`,
+        );
+      }
+    }
+    throw last ?? new AdminError('INVALID_ARGUMENT', 'no PM address given');
+  }
+}
+
+export class AdminClient extends PmClient {
+  constructor(options: AdminClientOptions) {
+    super(adminService(), options);
   }
 
   /** The cluster with all slots, however many: those of large tables are read in pages. */
@@ -172,29 +204,6 @@ export class AdminClient {
 
   transferLeader(request: TransferLeaderRequest): Promise<TransferLeaderResponse> {
     return this.call('TransferLeader', request);
-  }
-
-  close(): void {
-    for (const client of this.clients) client.close();
-  }
-
-  private async call<Response>(method: string, request: object): Promise<Response> {
-    const { addresses, env, timeoutMs } = this.options;
-    let last: AdminError | undefined;
-    for (const [index, client] of this.clients.entries()) {
-      try {
-        return await client.unary<Response>(method, request, env.wallMs() + (timeoutMs ?? 10_000));
-      } catch (error) {
-        if (!isConnectFailure(error)) throw adminError(error);
-        const tls = tlsTrouble(callFailure(error));
-        const tried = addresses.slice(0, index + 1).join(', ');
-        last = new AdminError(
-          'UNAVAILABLE',
-          tls === undefined ? `no PM answers at ${tried}` : `the PM at ${addresses[index]} ${tls}`,
-        );
-      }
-    }
-    throw last ?? new AdminError('INVALID_ARGUMENT', 'no PM address given');
   }
 }
 

@@ -1,5 +1,6 @@
 /** Addresses of the placement managers that nodes carry. Pure. */
-import type { NodeInfo } from '../cluster/topology.js';
+import { isManagerTable } from '../cluster/manager-table.js';
+import type { NodeInfo, Topology } from '../cluster/topology.js';
 import { hostPort } from './credentials.js';
 
 /** Undefined when the node doesn't carry the manager. */
@@ -26,4 +27,9 @@ export function ownManagerAddress(config: {
 /** An address to reach a listener at: loopback for one that listens everywhere. */
 export function reachableHost(host: string): string {
   return ['0.0.0.0', '::', '[::]'].includes(host) ? '127.0.0.1' : host;
+}
+
+/** Empty while a PM process manages: nodes with `manager: true` could then only name that one. */
+export function carriedManagers(topology: Topology | undefined): readonly string[] {
+  return topology?.tables.some(isManagerTable) ? managerAddresses(topology.nodes) : [];
 }

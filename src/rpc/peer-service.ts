@@ -26,7 +26,7 @@ export interface PeerServerOptions {
   /** The node's copy of the topology; undefined while it has none. */
   readonly topology?: () => Topology | undefined;
   /** Called when PM sends its address. */
-  readonly followPm?: (address: string) => void;
+  readonly followPm?: (address: string, epoch: number) => void;
   /** The manager that nodes carried is lost, and begins anew here. */
   readonly beginManager?: ((topology: Topology) => Promise<void>) | undefined;
   /** Reads slots for backups. */

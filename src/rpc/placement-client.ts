@@ -83,7 +83,7 @@ export class GrpcPlacementClient implements PlacementClient {
   private nextAddress = 0;
   /** Address of the PM that is asked now. */
   private address = '';
-  /** Address that a PM has sent and that is not among the configured ones. */
+  /** Address that a PM has sent last. */
   private movedTo: string | undefined;
   private hint: string | undefined;
   private backoffMs = BACKOFF_FIRST_MS;
@@ -127,11 +127,18 @@ export class GrpcPlacementClient implements PlacementClient {
     return { epoch: small(epoch), isDone: done };
   }
 
-  /** Adds the address that a PM of this cluster has sent. It is tried in turn with the configured ones, while there is no session. */
-  follow(address: string): void {
-    if (this.isUp || this.options.addresses.includes(address) || this.movedTo === address) return;
-    this.options.env.log.info('PM says that it has moved', { address });
+  /**
+   * Takes the address that the leading PM has sent, with the epoch of its metadata. It is tried next, and then in turn with the configured ones.
+   * A session with a PM that has older metadata is ended: that PM has missed a move or a recovery.
+   */
+  follow(address: string, epoch = 0): void {
+    if (this.closed || (this.isUp && (address === this.address || epoch <= this.topology!.epoch))) return;
+    if (this.movedTo !== address) this.options.env.log.info('PM says where it is', { address });
     this.movedTo = address;
+    if (this.isUp) this.fail(this.address, new Error(`the PM at ${address} has newer metadata`));
+    if (this.channel !== undefined) return;
+    this.hint = address;
+    this.retryLater(0);
   }
 
   private async call<Response>(method: string, request: object): Promise<Response> {
@@ -270,7 +277,9 @@ export class GrpcPlacementClient implements PlacementClient {
   private fail(address: string, error: unknown): void {
     const why = `${address}: ${callFailure(error)}`;
     const wasUp = this.isUp;
-    this.hint = failureHeader(error, LEADER_ADDRESS);
+    // A PM whose metadata has moved names its own address where the new PM is to take that.
+    const named = failureHeader(error, LEADER_ADDRESS);
+    this.hint = named === address ? undefined : named;
     this.drop();
     if (this.closed) return;
     if (isDataLoss(error)) this.options.outdated?.(why);

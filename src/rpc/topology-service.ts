@@ -18,6 +18,8 @@ interface Response {
 interface FollowPmRequest {
   readonly address: string;
   readonly clusterId: string;
+  /** 0 or absent: sent by an earlier version. */
+  readonly epoch?: number;
 }
 
 const ASK_TIMEOUT_MS = 5000;
@@ -33,7 +35,7 @@ export function topologyService(): ServiceDefinition {
 export function topologyHandlers(
   security: Security,
   topology: () => Topology | undefined,
-  followPm: (address: string) => void = () => {},
+  followPm: (address: string, epoch: number) => void = () => {},
   /** Rejects with why it can't be. */
   beginManager: (topology: Topology) => Promise<void> = async () => {
     throw new Error('the node carries no manager');
@@ -49,12 +51,12 @@ export function topologyHandlers(
     else callback(null, { topology: encodeTopology(known) });
   };
   const follow: handleUnaryCall<FollowPmRequest, object> = (call, callback) => {
-    const { address, clusterId } = call.request;
+    const { address, clusterId, epoch = 0 } = call.request;
     if (!security.admits(call.metadata))
       return callback({ code: status.UNAUTHENTICATED, details: 'wrong or missing cluster token' });
     if (topology()?.clusterId !== clusterId)
       return callback({ code: status.FAILED_PRECONDITION, details: 'the node belongs to another cluster' });
-    followPm(address.replace(ANYWHERE, hostOf(call.getPeer())));
+    followPm(address.replace(ANYWHERE, hostOf(call.getPeer())), epoch);
     callback(null, {});
   };
   const begin: handleUnaryCall<Response, object> = (call, callback) => {

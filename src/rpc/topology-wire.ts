@@ -52,6 +52,7 @@ type Translated =
   | 'cuts'
   | 'merges'
   | 'newestGroupId'
+  | 'movedIn'
   | 'groups';
 
 export interface WireTable extends Omit<TableInfo, Translated> {
@@ -65,6 +66,7 @@ export interface WireTable extends Omit<TableInfo, Translated> {
   readonly merges: readonly Merge[];
   readonly newestGroupId: number;
   readonly replicasWanted: number;
+  readonly movedIn: boolean;
   readonly groups: readonly WireGroup[];
 }
 
@@ -154,6 +156,7 @@ export function encodeTable(table: TableInfo): WireTable {
     merges: table.merges ?? [],
     newestGroupId: table.newestGroupId ?? 0,
     replicasWanted: table.replicasWanted ?? 0,
+    movedIn: table.movedIn ?? false,
     groups: table.groups.map(encodeGroup),
   };
 }
@@ -174,6 +177,7 @@ export function decodeTable(wire: WireTable): TableInfo {
     ...(wire.merges.length > 0 && { merges: wire.merges.map(plainMerge) }),
     ...(wire.newestGroupId > 0 && { newestGroupId: small(wire.newestGroupId) }),
     ...(wire.replicasWanted > 0 && { replicasWanted: wire.replicasWanted }),
+    ...(wire.movedIn && { movedIn: true }),
     groups: wire.groups.map(decodeGroup),
   };
 }

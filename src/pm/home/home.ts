@@ -1,0 +1,60 @@
+/**
+ * What a manager does for `talus pm move` (move.ts): it leaves its home, or takes the metadata into the nodes' slot that waits for it.
+ */
+import { isManagerTable } from '../../cluster/manager-table.js';
+import type { LeaveRequest, Records } from '../../rpc/move-client.js';
+import type { Catalog } from '../catalog.js';
+import { PmError } from '../errors.js';
+import { decodeState, type State, stateWrites } from '../model.js';
+import type { NewestMetadata } from '../newest-metadata.js';
+import { type MetadataStore, StoreError } from '../store.js';
+import type { PlacementView } from '../tables.js';
+import { fill } from './arrival.js';
+import { departureToNodes, departureToPm } from './departure.js';
+
+export class Home {
+  constructor(
+    private readonly store: MetadataStore,
+    private readonly catalog: Catalog,
+    private readonly metadata: Pick<NewestMetadata, 'check'>,
+    private readonly viewOf: (state: State) => PlacementView,
+  ) {}
+
+  /** Resolves with the metadata: as it was left, now or earlier; as it is, after a dry run or where it is in the nodes already. */
+  async leave({ toPm, dryRun }: LeaveRequest): Promise<Records> {
+    const { stored } = this.catalog;
+    if (stored?.cluster.move?.kind === 'left') return recordsOf(stored);
+    if (toPm?.moveId === '') throw new PmError('INVALID_ARGUMENT', 'move_id: expected that of the new home');
+    await this.metadata.check();
+    const after = await this.catalog.commit((state) => {
+      const change = toPm === null ? departureToNodes(state, this.viewOf(state)) : departureToPm(state, toPm);
+      return dryRun ? undefined : change;
+    });
+    return recordsOf(after);
+  }
+
+  async arrive(records: Records): Promise<void> {
+    const left = stateOf(records);
+    if (left.cluster.move?.kind !== 'left')
+      throw new PmError('INVALID_ARGUMENT', 'records: expected metadata that has left its home');
+    const { state } = this.catalog;
+    if (state !== undefined && state.cluster.epoch > left.cluster.epoch && !state.tables.some(isManagerTable))
+      throw new PmError('FAILED_PRECONDITION', 'the metadata has left the nodes again: ask its present PM');
+    await fill(this.store, left).catch((error: unknown) => {
+      throw error instanceof StoreError ? new PmError('UNAVAILABLE', error.message) : error;
+    });
+  }
+}
+
+export function recordsOf(state: State): Records {
+  const records = stateWrites(state).flatMap((write) =>
+    write.kind === 'put' ? [{ key: write.key, value: write.value }] : [],
+  );
+  return { records };
+}
+
+export function stateOf({ records }: Records): State {
+  const state = decodeState(records.map((record) => ({ ...record, revision: 0 })));
+  if (state === undefined) throw new PmError('INVALID_ARGUMENT', "records: expected the cluster's record");
+  return state;
+}
