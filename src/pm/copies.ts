@@ -4,8 +4,8 @@
  * A table can also be made while a node is away. Some members of its slots are then away, but never a majority of one slot's.
  */
 import type { TableInfo } from '../cluster/topology.js';
-import { type NodeRecord, takesCopies } from './model.js';
-import { placesOf } from './plan.js';
+import { groupsOf, type NodeRecord, type State, takesCopies } from './model.js';
+import { placesOf, replicasByNode } from './plan.js';
 
 interface NodesAlive {
   isAlive(nodeId: number): boolean;
@@ -22,10 +22,17 @@ export interface Homes {
   readonly copies: number;
 }
 
-/** Nodes for a new table's slots: all that are alive and, where these are on too few machines, some that are away. */
-export function homesFor(wanted: number, nodes: readonly NodeRecord[], view: NodesAlive): Homes {
+/**
+ * Nodes for a new table's slots: all that are alive and, where these are on too few machines, some that are away.
+ * A node that is away and holds no copy is left out: its copies may have been made anew elsewhere, because it is lost.
+ */
+export function homesFor(wanted: number, state: State, view: NodesAlive): Homes {
+  const { nodes } = state;
+  const held = replicasByNode(groupsOf(state));
   const homes = nodes.filter((node) => takesCopies(node, view));
-  const away = nodes.filter((node) => node.draining !== true && !view.isAlive(node.nodeId));
+  const away = nodes.filter(
+    (node) => node.draining !== true && !view.isAlive(node.nodeId) && held.has(node.nodeId),
+  );
   const here = placesOf(homes);
   const copies = copiesFor(wanted, Math.min(placesOf([...homes, ...away]), 2 * here - 1));
   for (const node of away) {

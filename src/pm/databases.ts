@@ -23,7 +23,7 @@ export function databaseOf(state: State, number: number, view: PlacementView): C
   const tableId = wasDropped ? freshTableId(state) : number;
   const guard = passwordHash === undefined ? {} : { passwordHash };
   const wanted = wantedCopies(model);
-  const { nodes, copies } = homesFor(wanted, state.nodes, view);
+  const { nodes, copies } = homesFor(wanted, state, view);
   if (copies * 2 <= model.replicas) {
     const alive = placesOf(state.nodes.filter((node) => takesCopies(node, view)));
     const why = `${alive} nodes are alive, and a slot of ${model.replicas} replicas needs more than half of them`;

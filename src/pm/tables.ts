@@ -68,7 +68,7 @@ export function creationOf(
     throw new PmError('ALREADY_EXISTS', why);
   }
   const { replicas: wanted = REPLICAS_DEFAULT } = desired;
-  const { nodes, copies } = homesFor(wanted, state.nodes, nodeRegistry);
+  const { nodes, copies } = homesFor(wanted, state, nodeRegistry);
   if (copies < 1) throw new PmError('FAILED_PRECONDITION', 'no node is alive to hold a table');
   if (desired.by === 'range') refuseOlderNodes(state);
   const slots = desired.by === 'range' ? 1 : (desired.slots ?? SLOTS_DEFAULT);

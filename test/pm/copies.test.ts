@@ -71,6 +71,21 @@ test('a table that is made while one of three nodes is away has three copies', a
   assert.match(cluster.risks().join('\n'), /orders.*2 of 3 copies, node-3 \(3\) is down/);
 });
 
+test('a new table gets no copy on a lost node whose copies were made anew: that would keep the next lost node from being replaced', async () => {
+  const cluster = await Cluster.start(3);
+  await cluster.join();
+  cluster.leave(cluster.nodes[0]!);
+  await cluster.pass(1);
+  await cluster.world.clock.settle(cluster.pm.manager.nodeChanges.replace('node-1', ''));
+  await cluster.pass(3);
+  cluster.leave(cluster.nodes[0]!);
+  await cluster.create('orders');
+  await cluster.create('wide', 5);
+  for (const name of ['orders', 'wide'])
+    for (const group of cluster.table(name).groups)
+      assert.deepEqual([...desiredNodeIds(group)].sort(), [2, 3, 4]);
+});
+
 test('a cluster of one machine serves at once, and its tables get their other copies as machines come', async () => {
   const cluster = await Cluster.start(1);
   await cluster.create('orders');

@@ -39,7 +39,7 @@ export function departureToNodes(state: State, view: PlacementView): Change | un
       'start them, or replace and remove them (talus node --help)',
     ),
   ]);
-  const { nodes, copies } = homesFor(MANAGER_COPIES, state.nodes, view);
+  const { nodes, copies } = homesFor(MANAGER_COPIES, state, view);
   if (copies < 1) throw new PmError('FAILED_PRECONDITION', 'nothing was changed: no node takes copies');
   const table = {
     ...({
