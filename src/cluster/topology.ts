@@ -213,6 +213,8 @@ export interface PlacementClient {
   /** Registers, trying again until it works, and keeps the session up. */
   start(handlers: PlacementHandlers): void;
   report(report: NodeReport): void;
+  /** Called when the node that carries the manager at this address has gone silent, and when it is back. */
+  carrierChanged?(address: string, isGone: boolean): void;
   /** Asks for a numbered database, which a later topology then holds. Rejects with the reason when it isn't made, or may not be. */
   openDatabase(number: number): Promise<void>;
   /**

@@ -136,7 +136,7 @@ export class Node implements SessionHost {
     this.nodeHeartbeat = new NodeHeartbeat(env, settings.nodeHeartbeat, {
       sendHeartbeat: () => this.sendHeartbeat(),
       onGone: (peer) => this.peerDown(peer),
-      onBack: (peer) => [this.heartbeats, this.channels].forEach((part) => void part.peerUp(peer)),
+      onBack: (peer) => this.peerUp(peer),
     });
     this.leaders = new Leaders(env, {
       membersOf: (groupId) => this.members(groupId),
@@ -425,6 +425,17 @@ export class Node implements SessionHost {
   private peerDown(peer: NodeId): void {
     this.leaders.forgetNode(peer);
     tellDown(this.receivers, peer);
+    this.carrierChanged(peer, true);
+  }
+
+  private peerUp(peer: NodeId): void {
+    for (const part of [this.heartbeats, this.channels]) part.peerUp(peer);
+    this.carrierChanged(peer, false);
+  }
+
+  private carrierChanged(peer: NodeId, isGone: boolean): void {
+    const address = this.manager.groupId === undefined ? undefined : this.topologyView.managerAddress(peer);
+    if (address !== undefined) this.placement?.carrierChanged?.(address, isGone);
   }
 
   /** Sends a heartbeat to every peer. `busyMs`: none will follow for so long. */

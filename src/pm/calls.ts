@@ -13,7 +13,7 @@ import {
   type ServiceError,
   status,
 } from '@grpc/grpc-js';
-import type { Env } from '../env.js';
+import type { Env, Timer } from '../env.js';
 import type { Security } from '../rpc/credentials.js';
 import { callFailure, GrpcClient } from '../rpc/grpc-client.js';
 import { LEADER_ADDRESS } from '../rpc/placement-wire.js';
@@ -43,6 +43,9 @@ export const WRITE: CallKind = { isRead: false };
 const FORWARDED = 'talus-forwarded';
 /** Longer than the longest wait of any handler. */
 const FORWARD_TIMEOUT_MS = 9000;
+/** A PM that leads no more has so long to answer a forwarded call. A machine without power would keep the caller waiting for many seconds. */
+const DEPOSED_MS = 300;
+const LEADER_LOOK_MS = 100;
 
 export class Calls {
   private readonly channels = new Map<string, GrpcClient>();
@@ -98,7 +101,8 @@ export class Calls {
     try {
       return await this.forward<Response>(leader, method, request);
     } catch (error) {
-      if (!kind.isRead || !isServiceError(error) || error.code !== status.UNAVAILABLE) throw error;
+      const isAway = isServiceError(error) ? error.code === status.UNAVAILABLE : error instanceof PmError;
+      if (!kind.isRead || !isAway) throw error;
       return answer(request);
     }
   }
@@ -112,7 +116,25 @@ export class Calls {
       channel = new GrpcClient(service, leader, security);
       this.channels.set(leader, channel);
     }
-    return channel.unary(method, request, env.wallMs() + FORWARD_TIMEOUT_MS, { [FORWARDED]: '1' });
+    const deadlineMs = env.wallMs() + FORWARD_TIMEOUT_MS;
+    return this.whileLeading(leader, channel.unary(method, request, deadlineMs, { [FORWARDED]: '1' }));
+  }
+
+  /** Gives a forwarded call up when its PM leads no more. */
+  private whileLeading<Response>(leader: string, call: Promise<Response>): Promise<Response> {
+    const { env } = this.options;
+    let timer: Timer | undefined;
+    const deposed = new Promise<never>((_resolve, reject) => {
+      const why = `outcome unknown, the change may have happened: the PM at ${leader} has not answered, and leads no more`;
+      const look = (): void => {
+        timer =
+          this.options.otherLeader() === leader
+            ? env.after(LEADER_LOOK_MS, look)
+            : env.after(DEPOSED_MS, () => reject(new PmError('UNAVAILABLE', why)));
+      };
+      look();
+    });
+    return Promise.race([call, deposed]).finally(() => timer?.cancel());
   }
 }
 

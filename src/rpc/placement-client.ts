@@ -70,6 +70,8 @@ const BACKOFF_FIRST_MS = 100;
 const BACKOFF_MAX_MS = 5000;
 /** For a new node with several addresses: in a new cluster only one of them can register it, and clients wait for that. */
 const NEW_NODE_BACKOFF_MAX_MS = 400;
+/** Longer than an election. After it the manager is asked again: only its node's peer port may be out of reach. */
+const AVOIDED_MS = 5000;
 
 export class GrpcPlacementClient implements PlacementClient {
   private readonly service: ServiceDefinition = placementService();
@@ -86,6 +88,8 @@ export class GrpcPlacementClient implements PlacementClient {
   /** Address that a PM has sent last. */
   private movedTo: string | undefined;
   private hint: string | undefined;
+  /** Managers whose nodes have gone silent, and until when they are not asked. */
+  private readonly avoidedUntilMs = new Map<string, number>();
   private backoffMs = BACKOFF_FIRST_MS;
   private timer: Timer | undefined;
   private newestReport: NodeReport | undefined;
@@ -141,6 +145,17 @@ export class GrpcPlacementClient implements PlacementClient {
     this.retryLater(0);
   }
 
+  /** A machine without power closes no connection: the session with its manager would stand for many seconds, and the next manager wait for this node. */
+  carrierChanged(address: string, isGone: boolean): void {
+    if (!isGone) return void this.avoidedUntilMs.delete(address);
+    const nowMs = this.options.env.monotonicMs();
+    for (const [other, untilMs] of this.avoidedUntilMs)
+      if (untilMs <= nowMs) this.avoidedUntilMs.delete(other);
+    this.avoidedUntilMs.set(address, nowMs + AVOIDED_MS);
+    if (this.channel !== undefined && this.address === address)
+      this.fail(address, new Error('its node is silent'));
+  }
+
   private async call<Response>(method: string, request: object): Promise<Response> {
     const { channel, isUp, options } = this;
     if (channel === undefined || !isUp) throw new Error('no placement manager can be reached');
@@ -175,12 +190,15 @@ export class GrpcPlacementClient implements PlacementClient {
   private pickAddress(): string {
     const { hint } = this;
     this.hint = undefined;
-    if (hint !== undefined) return hint;
     const { movedTo, options } = this;
+    const isAsked = (address: string): boolean =>
+      (this.avoidedUntilMs.get(address) ?? 0) <= options.env.monotonicMs();
+    if (hint !== undefined && isAsked(hint)) return hint;
     const leading = options.leading?.();
-    if (leading !== undefined && leading !== this.address) return leading;
+    if (leading !== undefined && leading !== this.address && isAsked(leading)) return leading;
     const moved = movedTo === undefined ? [] : [movedTo];
-    const addresses = [...new Set([...(options.learnt?.() ?? []), ...options.addresses, ...moved])];
+    const all = [...new Set([...(options.learnt?.() ?? []), ...options.addresses, ...moved])];
+    const addresses = all.some(isAsked) ? all.filter(isAsked) : all;
     return addresses[this.nextAddress++ % addresses.length]!;
   }
 
