@@ -69,6 +69,11 @@ export class Namespaces {
     }
   }
 
+  /** The node's cable is pulled, for good: nothing reaches it, and nothing comes from it. */
+  unplug(node: number): void {
+    must('ip', 'link', 'set', `talus-leg-${node}`, 'down');
+  }
+
   heal(): void {
     for (let node = 1; node <= this.nodes; node++) {
       spawnSync('ip', ['netns', 'exec', this.nameOf(node), 'nft', 'delete', 'table', 'inet', TABLE]);

@@ -2,13 +2,29 @@
  * Machines for one test, in namespaces of its own: an address each, and below /var/lib/talus a disk of their own. `/etc/talus` and the home
  * folder of whoever looks after them are the same everywhere.
  */
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import assert from 'node:assert/strict';
+import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { packageRoot } from '../../src/rpc/package-root.js';
 
 const bash = (script: string): void => void execFileSync('bash', ['-ec', script], { stdio: 'inherit' });
+
+/** Whatever becomes of the program: with it end all processes that it started. */
+const APART = ['--net', '--mount', '--pid', '--fork', '--mount-proc', '--kill-child'];
+
+/** Runs a program of this folder in namespaces of its own, and fails if that does. Answers what it has printed. */
+export function runApart(name: string, ...words: readonly string[]): string {
+  const program = fileURLToPath(new URL(name, import.meta.url));
+  const { status, stdout, stderr } = spawnSync('unshare', [...APART, process.execPath, program, ...words], {
+    encoding: 'utf8',
+    maxBuffer: 1 << 28,
+  });
+  assert.equal(status, 0, `${stdout.slice(-4000)}${stderr.slice(-4000)}`);
+  return stdout;
+}
 
 /** Answers the home folder, where Talus is installed. */
 export function makeNetwork(addresses: readonly string[]): string {
