@@ -9,11 +9,10 @@ import { spawnS3 } from '../backup/s3-server.js';
 import { requireDebian } from '../conformance/require-debian.js';
 import { end, Machine, makeNetwork } from './machines.js';
 
-/** Without its first screen, which three-machines.test.ts runs. */
-const PAGE = readFileSync(join(packageRoot(), 'docs', 'operations.md'), 'utf8').replace(
-  /^## Three machines[\s\S]*?(?=^## )/m,
-  '',
-);
+/** Without its first screen, which three-machines.test.ts runs, and the move of the manager, which test/cluster/moved-manager.long.ts does. */
+const PAGE = readFileSync(join(packageRoot(), 'docs', 'operations.md'), 'utf8')
+  .replace(/^## Three machines[\s\S]*?(?=^## )/m, '')
+  .replace(/^### Move the placement manager[\s\S]*?(?=^### )/m, '');
 const MACHINES = [1, 2, 3, 4, 5, 6];
 const PASSWORD = 'first-password';
 const BROKEN = /^(\(error\) )?(ERR|NOAUTH|NOPERM|WRONGPASS|DENIED|CLUSTERDOWN) |^talus: /m;

@@ -13,7 +13,7 @@ import type {
   TransferOrder,
 } from '../../src/cluster/topology.js';
 import { Leadership } from '../../src/pm/leader.js';
-import { Manager } from '../../src/pm/manager.js';
+import { Manager, type ManagerOptions } from '../../src/pm/manager.js';
 import type { NodeSession } from '../../src/pm/node-registry.js';
 import type { GrowthLimits } from '../../src/pm/slots/growth.js';
 import { SimMetadata, type SimMetadataStore } from '../sim/sim-metadata-store.js';
@@ -31,8 +31,14 @@ interface MoreOfNode {
   /** Its key, by default. */
   readonly name?: string;
   readonly machine?: string;
+  readonly managerPort?: number;
   /** Of the first release, by default. */
   readonly featureLevel?: number;
+}
+
+/** Another store than the world's. */
+export interface OtherHome extends Pick<ManagerOptions, 'founding'> {
+  readonly metadata: SimMetadata;
 }
 
 export class World {
@@ -43,14 +49,22 @@ export class World {
   growth: GrowthLimits | undefined;
   private seeds = 2;
 
-  async pm(
+  /** Starts a PM, and lets it be elected. */
+  async pm(...settings: Parameters<World['start']>): Promise<WorldPm> {
+    const pm = this.start(...settings);
+    await this.clock.pass(100);
+    return pm;
+  }
+
+  start(
     address = 'pm-1:9300',
     bootstrapNodes = 3,
     preferredLeader?: string,
     password?: string,
-  ): Promise<WorldPm> {
+    { metadata, founding }: OtherHome = { metadata: this.metadata },
+  ): WorldPm {
     const { env, crash } = this.clock.env(this.seeds++);
-    const store = this.metadata.connect(env);
+    const store = metadata.connect(env);
     const joined: { leadership?: Leadership } = {};
     const manager = new Manager({
       store,
@@ -64,14 +78,14 @@ export class World {
       replaceAfterMs: this.replaceAfterMs,
       ...(this.growth && { growth: this.growth }),
       preferredLeader,
+      founding,
     });
     const begin = (): Promise<void> => manager.catalog.begin();
     const leadership = new Leadership({ store, env, address, begin, onChange: () => {} });
     joined.leadership = leadership;
-    await this.clock.pass(100);
     const stop = (): void => {
       crash();
-      this.metadata.disconnect(store);
+      metadata.disconnect(store);
     };
     return { manager, leadership, store, crash: stop };
   }

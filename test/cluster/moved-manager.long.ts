@@ -1,0 +1,206 @@
+/**
+ * The placement manager of a living cluster changes its home, by the commands of docs/operations.md, while clients write through all nodes. The cluster
+ * begins as one of the second release with a PM process, and is upgraded node by node; then its manager goes into the nodes, to etcd, and into the nodes
+ * again.
+ */
+import assert from 'node:assert/strict';
+import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { freePorts } from '../../jepsen-style/ports.js';
+import { packageRoot, signal } from '../../jepsen-style/processes.js';
+import { startEtcd } from '../pm/etcd-process.js';
+import { type Outcome, run } from './processes.js';
+import { buildReleased, SECOND_RELEASE } from './released-build.js';
+import { TALUS, TalusCluster } from './talus-cluster.js';
+import { within } from './within.js';
+
+const NODES = [1, 2, 3];
+const PAGE = readFileSync(join(packageRoot(), 'docs', 'operations.md'), 'utf8');
+const [DRY_RUN = [], TO_NODES = [], TO_PM = []] = [...PAGE.matchAll(/^npx talus (pm move [^#\n]*)/gm)].map(
+  ([, line]) => line!.trim().split(' '),
+);
+
+class Story {
+  readonly written = new Set<string>();
+  /** Errors that clients got while no node was being restarted. */
+  readonly errors: string[] = [];
+  private restarts = 0;
+  private isRestarting = false;
+  private isOver = false;
+  private readonly writers: readonly Promise<void>[];
+
+  constructor(
+    readonly cluster: TalusCluster,
+    /** The first of the ports of the managers: two for each node, then two for the new PM. */
+    private readonly port: number,
+  ) {
+    this.writers = NODES.map((node) => this.write(node));
+  }
+
+  managerPort(node: number): number {
+    return this.port + 2 * (node - 1);
+  }
+
+  managerAt(node: number): string {
+    return `127.0.0.1:${this.managerPort(node)}`;
+  }
+
+  talus(pm: string, ...words: readonly string[]): Promise<Outcome> {
+    return run(process.execPath, [TALUS, ...words, '--pm', pm]);
+  }
+
+  async must(pm: string, ...words: readonly string[]): Promise<string> {
+    const { code, stdout, stderr } = await this.talus(pm, ...words);
+    assert.equal(code, 0, `${words.join(' ')}: ${stderr}`);
+    return stdout;
+  }
+
+  async end(name: string): Promise<void> {
+    const pid = this.cluster.pidOf(name);
+    signal(pid, 'SIGTERM');
+    await within(`${name} ends`, () => !this.cluster.processes().includes(pid));
+  }
+
+  async restart(nodes: readonly number[]): Promise<void> {
+    this.isRestarting = true;
+    this.restarts++;
+    await Promise.all(nodes.map((node) => this.end(`node-${node}`)));
+    for (const node of nodes) this.cluster.startAgain(`node-${node}`, TALUS);
+    for (const node of nodes) await within(`node-${node} is ready`, () => this.cluster.isReady(node));
+    await this.progress();
+    this.isRestarting = false;
+  }
+
+  /** The manager behind this address hears all nodes, makes a table, and has those that were made before. */
+  async manages(pm: string, tables: readonly string[]): Promise<void> {
+    await within(`all nodes are at ${pm}`, async () => {
+      const { nodes } = JSON.parse(await this.must(pm, 'status', '--json'));
+      return nodes.filter(({ alive }: { readonly alive: boolean }) => alive).length === NODES.length;
+    });
+    await this.must(pm, 'table', 'create', tables.at(-1)!);
+    const listed = await this.must(pm, 'table', 'list');
+    for (const name of tables) assert.match(listed, new RegExp(`\\b${name}\\b`));
+    await this.progress();
+  }
+
+  async call(node: number, ...words: readonly [string, ...string[]]): Promise<string> {
+    const client = await this.cluster.connect(node);
+    return JSON.stringify(await client.call(...words).finally(() => client.close()));
+  }
+
+  async stopWriting(): Promise<void> {
+    this.isOver = true;
+    await Promise.all(this.writers);
+  }
+
+  private async progress(): Promise<void> {
+    const from = this.written.size;
+    await within('clients write', () => this.written.size > from + 30);
+  }
+
+  private async write(node: number): Promise<void> {
+    for (let count = 0; !this.isOver; await sleep(20)) {
+      const client = await this.cluster.connect(node).catch(() => undefined);
+      for (; client !== undefined && !this.isOver; await sleep(10)) {
+        const key = `key:${node}:${count++}`;
+        const calmSince = this.isRestarting ? -1 : this.restarts;
+        const outcome = await client.call('SET', key, key);
+        if (outcome.kind === 'ok') this.written.add(key);
+        else if (calmSince === this.restarts) this.errors.push(outcome.error);
+        if (outcome.kind !== 'ok') break;
+      }
+      client?.close();
+    }
+  }
+}
+
+async function upgrade(story: Story): Promise<void> {
+  const { cluster } = story;
+  const refusal = async (): Promise<string> => (await story.talus(cluster.pmAddress, ...TO_NODES)).stderr;
+  assert.match(await refusal(), /PM is of an earlier version/);
+  await story.end('pm-1');
+  cluster.startAgain('pm-1', TALUS);
+  await within('the older nodes are named', async () =>
+    /older release \(node-\d, node-\d, node-\d\)/.test(await refusal()),
+  );
+  for (const node of NODES) {
+    const lines = `\nmanager: true\nmanager-port: ${story.managerPort(node)}\n`;
+    appendFileSync(join(cluster.dataDir, `node-${node}`, 'node.yaml'), lines);
+    await story.restart([node]);
+  }
+}
+
+async function intoNodes(story: Story, releasedProgram: string): Promise<void> {
+  const { cluster } = story;
+  await within('the move is possible', async () =>
+    /can move[\s\S]*replace-after-seconds: 0 until now, 600/.test(
+      await story.must(cluster.pmAddress, ...DRY_RUN),
+    ),
+  );
+  assert.match(await story.must(cluster.pmAddress, ...TO_NODES), /has moved to the nodes/);
+  await story.end('pm-1');
+  await story.manages(story.managerAt(2), ['before', 'carried']);
+  assert.match(await story.must(story.managerAt(3), ...TO_NODES), /already/);
+  const oldPm = [releasedProgram, 'pm', '--config', join(cluster.dataDir, 'pm-1', 'pm.yaml')];
+  assert.match(
+    (await run(process.execPath, oldPm, { timeoutMs: 20_000 })).stderr,
+    /metadata of another version/,
+  );
+  cluster.startAgain('pm-1', TALUS);
+  await within('the old PM says where the metadata went', async () => {
+    const { stderr } = await story.talus(cluster.pmAddress, 'table', 'create', 'never');
+    return stderr.includes('has moved to the nodes: ask there (--pm 127');
+  });
+  // The nodes' files name the old PM, which runs.
+  await story.restart([1]);
+  await story.end('pm-1');
+}
+
+async function toEtcd(story: Story, etcd: string): Promise<string> {
+  const { cluster } = story;
+  const folder = join(cluster.dataDir, 'pm-2');
+  const file = join(folder, 'pm.yaml');
+  mkdirSync(folder);
+  writeFileSync(file, `data-dir: ${folder}\nport: ${story.managerPort(4)}\nmetadata: etcd://${etcd}\n`);
+  const words = TO_PM.map((word) => (word === 'new-pm.yaml' ? file : word));
+  assert.match(await story.must(story.managerAt(1), ...words), /has moved to a PM process with etcd:/);
+  assert.match(await story.must(story.managerAt(1), ...words), /already/);
+  cluster.startAgain('pm-2', TALUS);
+  const pm = story.managerAt(4);
+  await story.manages(pm, ['before', 'carried', 'etcd']);
+  // No node's file names the new PM.
+  await story.restart(NODES);
+  await story.manages(pm, ['etcd', 'restarted']);
+  return pm;
+}
+
+test('a released cluster is upgraded, and its manager moved into the nodes, to etcd and back, while clients write', async (context) => {
+  const released = buildReleased(SECOND_RELEASE);
+  if (released === undefined) return context.skip('the released version is not in this clone');
+  context.after(() => released.remove());
+  const etcd = await startEtcd(context);
+  const cluster = await TalusCluster.start({ program: released.program, args: ['--slots', '4'] });
+  const story = new Story(cluster, await freePorts([0, 1, 2, 3, 4, 5, 6, 7]));
+  context.after(async () => {
+    await story.stopWriting();
+    await cluster.stop();
+  });
+  await story.must(cluster.pmAddress, 'table', 'create', 'before', '--slots', '1');
+  assert.match(await story.call(1, 'ACL', 'SETUSER', 'reader', 'on', '>secret', '~*', '+get'), /OK/);
+  await upgrade(story);
+  await intoNodes(story, released.program);
+  const pm = await toEtcd(story, etcd.address);
+  await story.must(pm, ...TO_NODES);
+  await story.end('pm-2');
+  await story.manages(story.managerAt(1), ['before', 'carried', 'etcd', 'restarted', 'last']);
+  await story.stopWriting();
+  assert.deepEqual(story.errors, []);
+  assert.match(await story.call(3, 'AUTH', 'reader', 'secret'), /OK/);
+  const reader = await cluster.connect(2);
+  context.after(() => reader.close());
+  for (const key of story.written)
+    assert.deepEqual(await reader.call('GET', key), { kind: 'ok', reply: { kind: 'bulk', text: key } });
+  context.diagnostic(`${story.written.size} keys`);
+});
