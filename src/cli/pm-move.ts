@@ -40,7 +40,8 @@ export function registerMove(pm: Command): void {
 
 function outcomeLines({ kind, state, description }: Report, file: string | undefined): readonly string[] {
   const cluster = `cluster ${state.cluster.clusterId}`;
-  if (kind === 'there') return [`${cluster}: the metadata is with ${description} already`];
+  const start = file === undefined ? [] : [`If that PM doesn't run yet: talus pm --config ${file}`];
+  if (kind === 'there') return [`${cluster}: the metadata is with ${description} already`, ...start];
   if (kind === 'possible')
     return [`${cluster}: the metadata can move to ${description}; nothing was changed`];
   const moved = `${cluster}, ${many(state.nodes.length, 'node')}: the metadata has moved to ${description}`;

@@ -39,6 +39,10 @@ class Story {
     this.writers = NODES.map((node) => this.write(node));
   }
 
+  get tokenFile(): string {
+    return join(this.cluster.dataDir, 'cluster-token');
+  }
+
   managerPort(node: number): number {
     return this.port + 2 * (node - 1);
   }
@@ -48,7 +52,7 @@ class Story {
   }
 
   talus(pm: string, ...words: readonly string[]): Promise<Outcome> {
-    return run(process.execPath, [TALUS, ...words, '--pm', pm]);
+    return run(process.execPath, [TALUS, ...words, '--pm', pm, '--cluster-token-file', this.tokenFile]);
   }
 
   async must(pm: string, ...words: readonly string[]): Promise<string> {
@@ -122,9 +126,10 @@ async function upgrade(story: Story): Promise<void> {
   assert.match(await refusal(), /PM is of an earlier version/);
   await story.end('pm-1');
   cluster.startAgain('pm-1', TALUS);
-  await within('the older nodes are named', async () =>
-    /older release \(node-\d, node-\d, node-\d\)/.test(await refusal()),
-  );
+  await within('the older nodes are named', async () => {
+    assert.match(await refusal(), /older release \(node-\d, node-\d, node-\d\)/);
+    return true;
+  });
   for (const node of NODES) {
     const lines = `\nmanager: true\nmanager-port: ${story.managerPort(node)}\n`;
     appendFileSync(join(cluster.dataDir, `node-${node}`, 'node.yaml'), lines);
@@ -163,7 +168,12 @@ async function toEtcd(story: Story, etcd: string): Promise<string> {
   const folder = join(cluster.dataDir, 'pm-2');
   const file = join(folder, 'pm.yaml');
   mkdirSync(folder);
-  writeFileSync(file, `data-dir: ${folder}\nport: ${story.managerPort(4)}\nmetadata: etcd://${etcd}\n`);
+  const lines = [
+    `data-dir: ${folder}`,
+    `port: ${story.managerPort(4)}`,
+    `cluster-token-file: ${story.tokenFile}`,
+  ];
+  writeFileSync(file, [...lines, `metadata: etcd://${etcd}`, ''].join('\n'));
   const words = TO_PM.map((word) => (word === 'new-pm.yaml' ? file : word));
   assert.match(await story.must(story.managerAt(1), ...words), /has moved to a PM process with etcd:/);
   assert.match(await story.must(story.managerAt(1), ...words), /already/);

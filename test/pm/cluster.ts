@@ -62,7 +62,7 @@ export class TestNode {
   obeysWishes = true;
   identity: { readonly clusterId: string; readonly nodeId: number } | undefined;
   private timer: Timer | undefined;
-  private readonly client: GrpcPlacementClient;
+  readonly client: GrpcPlacementClient;
   private readonly leaders = new Map<number, number>();
   private readonly terms = new Map<number, number>();
 
