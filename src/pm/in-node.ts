@@ -61,6 +61,7 @@ export async function startCarriedManager(settings: CarrierSettings, node: Carri
     founding,
     isReachable,
     clusterId,
+    pmProcess: () => (slot.groupId === undefined ? slot.leaderAddress : undefined),
     httpCertificate: node.clientCertificate,
   };
   try {

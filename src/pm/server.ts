@@ -26,7 +26,7 @@ import { type BoardSite, boardSite } from './board/site.js';
 import { Calls } from './calls.js';
 import type { PmConfig } from './config.js';
 import { type Health, healthOf } from './health.js';
-import { homeHandlers, settingsOf } from './home/service.js';
+import { type HomeService, homeHandlers, settingsOf } from './home/service.js';
 import { type JoinFiles, type JoinOptions, Joins } from './joins.js';
 import { Leadership } from './leader.js';
 import { Manager, type ManagerOptions } from './manager.js';
@@ -58,6 +58,7 @@ export interface PmParts {
   readonly clusterId?: () => string;
   /** The certificate that the HTTP port shows. Absent: the process's own for gRPC, if it has one. */
   readonly httpCertificate?: ShownCertificate | undefined;
+  readonly pmProcess?: HomeService['pmProcess'];
   /** Sends PM's address to a node that has no session here. Absent: no node gets it. */
   readonly tellNode?: typeof tellPmAddress;
 }
@@ -185,7 +186,7 @@ async function clusterAt(address: string, security: Security, env: Env): Promise
 function addServices(
   { server, uncertified }: { readonly server: Server; readonly uncertified: Server | undefined },
   config: ServerSettings,
-  { env, security, clusterId = () => manager.state().cluster.clusterId }: PmParts,
+  { env, security, pmProcess, clusterId = () => manager.state().cluster.clusterId }: PmParts,
   manager: Manager,
   leadership: Leadership,
 ): { readonly calls: readonly Calls[]; readonly site: BoardSite } {
@@ -214,7 +215,10 @@ function addServices(
   const sessions = placementHandlers({ manager, calls: placement, otherLeader, clusterId, heard });
   server.addService(placementDefinition, sessions);
   const moves = new Calls({ service: moveService(), security, env, tokenRequired: true, otherLeader });
-  server.addService(moveService(), homeHandlers(manager.home, moves, settingsOf(config)));
+  server.addService(
+    moveService(),
+    homeHandlers({ home: manager.home, calls: moves, settings: settingsOf(config), pmProcess }),
+  );
   const serving = { '': 'SERVING', [ADMIN_SERVICE]: 'SERVING', [PLACEMENT_SERVICE]: 'SERVING' } as const;
   new HealthImplementation(serving).addToServer(server);
   const described = { ...adminProto, ...placementProto, ...loadProto('grpc/health/v1/health.proto') };

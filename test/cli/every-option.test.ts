@@ -55,6 +55,8 @@ const ADMIN_LINES: readonly Line[] = [
   ['rebalance --dry-run --wait --timeout 1', /nothing to move/],
   ['operation list --json', /^\[\{"id":/],
   ['operation cancel 1', /operation 1/],
+  ['pm move --to-nodes --dry-run', /without manager: true \(node-1\)|with the nodes already/],
+  ['pm move --to-pm FOLDER/pm.yaml --dry-run', /can move to a PM process/],
   ['backup FOLDER/backup --tables default --full --keep-days 1', /^backed up until/],
 ];
 
@@ -94,6 +96,7 @@ test('every command runs with each of its options', async (context) => {
   const folder = await temporaryFolder(context);
   const password = join(folder, 'password');
   await writeFile(password, 'sesame\n');
+  await writeFile(join(folder, 'pm.yaml'), `data-dir: ${join(folder, 'moved')}\n`);
   const cluster = await startCluster({ nodes: 1, slots: 2, dataDir: join(folder, 'data') });
   context.after(() => cluster.stop());
   const token = join(folder, 'data', 'cluster-token');

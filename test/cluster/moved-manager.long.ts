@@ -144,6 +144,8 @@ async function intoNodes(story: Story, releasedProgram: string): Promise<void> {
       await story.must(cluster.pmAddress, ...DRY_RUN),
     ),
   );
+  const byNode = await story.talus(story.managerAt(1), ...TO_NODES);
+  assert.match(byNode.stderr, new RegExp(`must be named itself: --pm ${cluster.pmAddress}`));
   assert.match(await story.must(cluster.pmAddress, ...TO_NODES), /has moved to the nodes/);
   await story.end('pm-1');
   await story.manages(story.managerAt(2), ['before', 'carried']);

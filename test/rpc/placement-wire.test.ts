@@ -52,7 +52,16 @@ const topology: fc.Arbitrary<Topology> = fc.array(group, { minLength: 1, maxLeng
   })),
   removedNodeIds: [3, 9],
   tables: [
-    { tableId: 1, name: 't', slots: groups.length, replicas: 1, replicasWanted: 3, mode: 'quorum', groups },
+    {
+      tableId: 1,
+      name: 't',
+      slots: groups.length,
+      replicas: 1,
+      replicasWanted: 3,
+      movedIn: true,
+      mode: 'quorum',
+      groups,
+    },
   ],
 }));
 const replica = {
