@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePorts } from '../../jepsen-style/ports.js';
-import { packageRoot, signal } from '../../jepsen-style/processes.js';
+import { isAlive, packageRoot, signal } from '../../jepsen-style/processes.js';
 import { startEtcd } from '../pm/etcd-process.js';
 import { type Outcome, run } from './processes.js';
 import { buildReleased, SECOND_RELEASE } from './released-build.js';
@@ -150,11 +150,13 @@ async function intoNodes(story: Story, releasedProgram: string): Promise<void> {
   await story.end('pm-1');
   await story.manages(story.managerAt(2), ['before', 'carried']);
   assert.match(await story.must(story.managerAt(3), ...TO_NODES), /already/);
-  const oldPm = [releasedProgram, 'pm', '--config', join(cluster.dataDir, 'pm-1', 'pm.yaml')];
-  assert.match(
-    (await run(process.execPath, oldPm, { timeoutMs: 20_000 })).stderr,
-    /metadata of another version/,
-  );
+  // The released PM can't read the marked metadata: it either stops, or logs that and runs on without any.
+  cluster.startAgain('pm-1', releasedProgram);
+  const folder = join(cluster.dataDir, 'pm-1');
+  const said = (): string => cluster.output + readFileSync(join(folder, 'log'), 'utf8');
+  await within('the released PM refuses the metadata', () => said().includes('metadata of another version'));
+  assert.notEqual((await story.talus(cluster.pmAddress, 'table', 'create', 'never')).code, 0);
+  if (isAlive(Number(readFileSync(join(folder, 'pid'), 'utf8')))) await story.end('pm-1');
   cluster.startAgain('pm-1', TALUS);
   await within('the old PM says where the metadata went', async () => {
     const { stderr } = await story.talus(cluster.pmAddress, 'table', 'create', 'never');
