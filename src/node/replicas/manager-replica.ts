@@ -17,7 +17,7 @@ import type { Replicas } from './replicas.js';
 export interface ManagerReplicaHost {
   readonly env: Env;
   readonly replicas: Pick<Replicas, 'execute' | 'get'>;
-  readonly leaders: Pick<Leaders, 'of' | 'whenKnown'>;
+  readonly leaders: Pick<Leaders, 'of' | 'whenKnown' | 'doubt'>;
   topology(): TopologyView;
   /** Address of the manager that this node has a session with: that one leads. */
   sessionAddress(): string | undefined;
@@ -25,10 +25,18 @@ export interface ManagerReplicaHost {
 
 /** Time-out of a manager's requests to its own slot. After it the manager has lost the slot. */
 const ANSWER_MS = 5000;
+/** A replica that knows no leader for this long may have been removed while its node was away: elections are shorter. */
+const LEADERLESS_MS = 5000;
+/** How often other members are asked then, and how long their answer holds. */
+const ASK_AGAIN_MS = 1000;
+const ANSWER_HOLDS_MS = 3000;
 
 export class ManagerReplica implements MetadataSlot {
   onChange: (() => void) | undefined;
   private isAsking = false;
+  /** When the other members are asked next; undefined while the replica knows its leader. */
+  private askDueMs: number | undefined;
+  private named: { readonly nodeId: number; readonly untilMs: number } | undefined;
   private known: { readonly view: TopologyView; readonly groupId: number | undefined } | undefined;
 
   constructor(private readonly host: ManagerReplicaHost) {}
@@ -46,12 +54,12 @@ export class ManagerReplica implements MetadataSlot {
   }
 
   /**
-   * The leading manager's address. A replica on this node knows the leader, or that there is none. Without a replica it is the address of the
+   * The leading manager's address. A replica on this node knows the leader, or asks the other members after a while. Without a replica it is the address of the
    * session, which ends when that manager leads no more.
    */
   get leaderAddress(): string | undefined {
     const { slot, groupId, host } = this;
-    if (slot !== undefined) return host.topology().managerAddress(slot.leaderNodeId);
+    if (slot !== undefined) return host.topology().managerAddress(this.leaderNodeIdOf(slot));
     const address = host.sessionAddress();
     if (address !== undefined || groupId === undefined) return address;
     const leader = host.leaders.of(groupId);
@@ -81,6 +89,28 @@ export class ManagerReplica implements MetadataSlot {
     if (this.onChange !== undefined && slot.descriptor.groupId === this.groupId) this.onChange();
   }
 
+  /**
+   * No leader speaks to a replica that was removed. Unless other members name the leader, the manager beside that replica would serve its own
+   * node an old topology for ever.
+   */
+  private leaderNodeIdOf({ leaderNodeId, descriptor: { groupId } }: NodeSlot): number {
+    if (leaderNodeId !== 0) {
+      [this.askDueMs, this.named] = [undefined, undefined];
+      return leaderNodeId;
+    }
+    const { env, leaders } = this.host;
+    const nowMs = env.monotonicMs();
+    this.askDueMs ??= nowMs + LEADERLESS_MS;
+    if (nowMs >= this.askDueMs) {
+      this.askDueMs = nowMs + ASK_AGAIN_MS;
+      // Only a new answer counts: the leader that is remembered may have lost its majority since.
+      const remembered = leaders.of(groupId);
+      if (remembered !== undefined) leaders.doubt(groupId, remembered);
+      this.ask(groupId);
+    }
+    return this.named !== undefined && nowMs < this.named.untilMs ? this.named.nodeId : 0;
+  }
+
   private get slot(): NodeSlot | undefined {
     return this.groupId === undefined ? undefined : this.host.replicas.get(this.groupId);
   }
@@ -104,6 +134,8 @@ export class ManagerReplica implements MetadataSlot {
     this.isAsking = true;
     this.host.leaders.whenKnown(groupId, () => {
       this.isAsking = false;
+      const nodeId = this.host.leaders.of(groupId)?.nodeId ?? 0;
+      this.named = { nodeId, untilMs: this.host.env.monotonicMs() + ANSWER_HOLDS_MS };
     });
   }
 }

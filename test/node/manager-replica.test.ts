@@ -1,0 +1,53 @@
+/** Which manager a node names as the leading one, when its own replica of the manager's slot knows none. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { managerTable } from '../../src/cluster/manager-table.js';
+import { silentLog } from '../../src/env.js';
+import { ManagerReplica, type ManagerReplicaHost } from '../../src/node/replicas/manager-replica.js';
+import { Leaders } from '../../src/node/routing/leaders.js';
+import { TopologyView } from '../../src/node/world/topology.js';
+import { seededRandom } from '../../src/random.js';
+import { Scheduler } from '../sim/scheduler.js';
+import { ProcessLife } from '../sim/sim-env.js';
+import { addressOf } from '../sim/sim-placement.js';
+
+test('a replica that was removed unawares learns the leader from other members, and forgets one that leads no more', async () => {
+  const scheduler = new Scheduler(seededRandom(1, 1));
+  const env = new ProcessLife(
+    scheduler,
+    1,
+    { rate: 1, wallOffsetMs: 0, sleeps: [] },
+    seededRandom(1, 2),
+    silentLog,
+  );
+  const nodes = [{ nodeId: 1, ...addressOf('node-1', true) }];
+  const view = new TopologyView({ clusterId: 'c', epoch: 1, nodes, tables: [managerTable(16, 1, 1)] });
+  let leaderNodeId = 1;
+  const leaders = new Leaders(env, {
+    membersOf: () => [1],
+    ask: (_nodeId, _groupId, answer) => answer({ nodeId: leaderNodeId, term: 1 }),
+  });
+  const slot = { leaderNodeId: 0, descriptor: { groupId: 1 } };
+  const replicas = { get: () => slot } as unknown as ManagerReplicaHost['replicas'];
+  const replica = new ManagerReplica({
+    env,
+    replicas,
+    leaders,
+    topology: () => view,
+    sessionAddress: () => undefined,
+  });
+  const namedIn = async (seconds: number): Promise<readonly (string | undefined)[]> => {
+    const named = new Set<string | undefined>();
+    for (let looks = 0; looks < seconds * 10; looks++) {
+      named.add(replica.leaderAddress);
+      await scheduler.runUntil(scheduler.nowUs + 100_000);
+    }
+    return [...named];
+  };
+  assert.deepEqual(await namedIn(4), [undefined]);
+  assert.deepEqual(await namedIn(4), [undefined, 'node-1:9300']);
+  assert.deepEqual(await namedIn(10), ['node-1:9300']);
+  leaderNodeId = 0;
+  assert.deepEqual(await namedIn(4), ['node-1:9300', undefined]);
+  assert.deepEqual(await namedIn(10), [undefined]);
+});
