@@ -3,6 +3,7 @@
  */
 import type { NodeSlot } from '../../../src/node/world/node-slot.js';
 import type { NodeSettings } from '../../../src/node/world/settings.js';
+import { releasedBy } from '../../../src/slot/model/steps.js';
 import type { Owner } from '../scheduler.js';
 import { leaderRole, queuedEntries, raftState, settledIndex, tailBytes } from './peek.js';
 import type { Tell } from './tell.js';
@@ -31,7 +32,7 @@ export class Bounds {
       raft.memoryBytesMax + raft.uncommittedBytesMax + raft.inflightBytesMax + SLACK_BYTES + 64 * unsettled;
     this.hold(slot, 'bytes of entries in memory', tailBytes(slot), memoryMax);
     // The last steps of units are taken in beyond the bound: they let others go on.
-    const requestsMax = outstandingRequestsMax + slot.state.locks.ending.size;
+    const requestsMax = outstandingRequestsMax + slot.state.locks.ending.size + formerReleases(slot);
     this.hold(slot, 'requests', slot.requests.outstanding, requestsMax);
     // Of an async group also those that are written.
     const copies = slot.descriptor.isAsync ? 2 : 1;
@@ -49,4 +50,15 @@ export class Bounds {
     if (value > most)
       this.tell.fail(`group ${slot.descriptor.groupId}: ${value} ${what}, at most ${most} are allowed`);
   }
+}
+
+/** Last steps of units that this replica logged as a leader in the past, and still has to answer: `locks.ending` forgets them with the leadership. */
+function formerReleases(slot: NodeSlot): number {
+  if (slot.requests.pendingEntries === 0) return 0;
+  return [...slot.requests['pending']]
+    .filter(({ term }) => !slot.isLeader || term !== slot.raft.term)
+    .flatMap(({ writes }) => writes)
+    .filter(
+      ({ answered, request: { group } }) => !answered && group.kind === 'step' && releasedBy(group.step),
+    ).length;
 }
