@@ -1,6 +1,6 @@
 /**
  * What a node reports to PM of its work: what it did since its last report, and the state of its process. Plain data. PM keeps an hour of it in
- * memory, for people who look, and finds slots in it that have outgrown their leaders.
+ * memory, for the board and `talus top`, and uses it to find overloaded slots.
  */
 
 export interface Activity {
@@ -13,7 +13,7 @@ export interface Activity {
   readonly slots: readonly SlotActivity[];
   readonly slowCommands: readonly SlowCommand[];
   readonly process: ProcessState | null;
-  /** Missing where nobody looks for hot keys (HOTKEYS START). */
+  /** Missing unless the node tracks hot keys (HOTKEYS START). */
   readonly hotKeys?: HotKeysState | null;
 }
 
@@ -22,7 +22,7 @@ export interface CommandActivity {
   readonly calls: number;
   /** Failed calls, refused ones included. */
   readonly failed: number;
-  /** Two numbers for each place of latency-scale.ts that has calls: the place, and how many. Calls that are meant to wait have none. */
+  /** A sparse histogram: pairs of a bucket of latency-scale.ts and its number of calls. Blocking calls are not counted. */
   readonly latencies: readonly number[];
 }
 
@@ -45,7 +45,7 @@ export interface PossibleCut {
   readonly at: number;
   /** The first key that would move, in a table by range; else empty. */
   readonly atKey: Uint8Array;
-  /** How many used only keys before it, and how many only keys behind it. */
+  /** How many samples used only keys before the split point (`left`), and only keys from it on (`right`). */
   readonly left: number;
   readonly right: number;
   /** How many used keys on both sides: they would span two slots. */
@@ -55,7 +55,7 @@ export interface PossibleCut {
 export interface SlowCommand {
   readonly atMs: number;
   readonly micros: number;
-  /** Cut short, and without secrets; bytes as they came. */
+  /** The command's name and arguments as raw bytes, truncated and without secrets. */
   readonly words: readonly Uint8Array[];
   readonly address: string;
   readonly clientName: string;
@@ -64,7 +64,7 @@ export interface SlowCommand {
 export interface ProcessState {
   /** Processor time that the process used in the span, on all cores together. */
   readonly cpuMs: number;
-  /** How long the event loop worked in the span: a node is full when that is all of it. */
+  /** How long the event loop was busy in the span. The node is saturated when that is the whole span. */
   readonly loopBusyMs: number;
   /** Idle processor time of the node's machine in the span, on all cores together. 0 also where the node is of an earlier version. */
   readonly machineIdleMs?: number;

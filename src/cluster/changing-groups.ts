@@ -1,4 +1,4 @@
-/** Groups of a table whose slots are being split or merged: nothing else is begun with them. */
+/** Groups of a table whose slots are being split or merged: no other split, merge or balancing of leaders begins for them. */
 import type { TableInfo } from './topology.js';
 
 export function changingGroups({ cuts = [], merges = [] }: TableInfo): ReadonlySet<number> {

@@ -1,14 +1,14 @@
 /**
  * Feature levels: what all nodes of a cluster understand, so that versions can run side by side.
  *
- * A node tells PM the level of its build when it registers; PM publishes the lowest of all nodes with the topology; leaders stamp it
- * into their entries, and commands above it are refused until the last node is upgraded. A node that meets an entry of a level
- * that it doesn't know stops, because it would have to guess.
+ * A node reports the level of its build to PM when it registers; PM publishes the lowest of all nodes with the topology; leaders stamp it into their
+ * entries, and commands above it are refused until the last node is upgraded. A node that meets an entry of a level that it doesn't know stops,
+ * because it would have to guess.
  *
  *   1  the first released version
  *   2  commands added since (commands/levels.ts)
  *   3  units over several slots share the keys that they only read
- *   4  a group that lost its majority may go on with one member, alone
+ *   4  a group that lost its majority may be recovered from a single member
  *   5  slots may be split and merged
  *   6  RESTORE reads values of Redis 8.6 to 8.10; slots tell whether what a unit has read is still so; filters and
  *      sketches; JSON documents; a change of the topology leaves out the starts of slots that stay; the manager's
@@ -16,13 +16,13 @@
  */
 export const FEATURE_LEVEL = 6;
 
-/** From this level on nodes send each other messages of channels. */
+/** From this level on nodes forward pub/sub messages to each other. */
 export const CHANNELS_LEVEL = 2;
 /** Nodes below it know nothing of units over several slots. */
 export const UNITS_LEVEL = 2;
 /** Nodes below it know only exclusive locks. */
 export const SHARED_LOCKS_LEVEL = 3;
-/** Nodes below it can't read a log in which a member went on alone. */
+/** Nodes below it can't read a log in which a group was recovered from a single member. */
 export const RECOVERY_LEVEL = 4;
 /** Nodes below it know only tables that keep their slots for life. */
 export const SPLITS_LEVEL = 5;
@@ -30,15 +30,15 @@ export const SPLITS_LEVEL = 5;
 export const VALUES_LEVEL = 6;
 /** Nodes below it have no JSON documents. */
 export const DOCUMENTS_LEVEL = 6;
-/** Nodes below it can't check whether what a unit has read is still so. */
+/** Nodes below it can't validate that what a unit has read is unchanged. */
 export const UNLOGGED_READS_LEVEL = 6;
 /** Nodes below it have no filters and sketches. */
 export const FILTERS_LEVEL = 6;
 /** Nodes below it need all `starts` of a table with each change of it. */
 export const KEPT_STARTS_LEVEL = 6;
-/** Nodes below it can't hold the manager's metadata, and don't follow it to another home. */
+/** Nodes below it can't hold the manager's metadata, and don't support `talus pm move`. */
 export const MANAGER_LEVEL = 6;
-/** Nodes below it don't take the mark of a traced request. */
+/** Nodes below it don't accept the mark of a traced request. */
 export const TRACES_LEVEL = 4;
 /** Nodes below it ignore users, and let every client do everything. */
 export const USERS_LEVEL = 2;

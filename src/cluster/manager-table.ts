@@ -9,7 +9,7 @@ export const MANAGER_TABLE = '@manager';
 /** Enough to survive the loss of two nodes; there are fewer while there are fewer machines. */
 export const MANAGER_COPIES = 5;
 
-/** Begins on one node; PM gives it its other copies as machines come. */
+/** The manager's table with one replica, on this node. PM adds the others as machines join. */
 export function managerTable(tableId: number, groupId: number, nodeId: number): TableInfo {
   return {
     ...{ tableId, name: MANAGER_TABLE, mode: 'quorum', slots: 1 },

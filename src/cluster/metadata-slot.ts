@@ -22,7 +22,7 @@ export type MetadataWrite =
   | { readonly kind: 'delete'; readonly key: string };
 
 export interface MetadataTxn {
-  /** Whole milliseconds since the epoch, at the manager. */
+  /** The manager's wall clock, in whole milliseconds since 1970. */
   readonly atMs: number;
   readonly compares: readonly MetadataCompare[];
   readonly writes: readonly MetadataWrite[];
@@ -72,9 +72,9 @@ export type SlotAnswer =
 
 /** The manager's slot, as the node that carries the manager reaches it. */
 export interface MetadataSlot {
-  /** Another one when lost metadata is begun anew; undefined: no node carries the manager. */
+  /** The slot's group; it changes when lost metadata is recovered. Undefined if the cluster has no manager's slot. */
   readonly groupId: number | undefined;
-  /** The term in which this node leads it, and has applied all that was decided before; 0: it doesn't lead. */
+  /** The term in which this node leads the slot, once it has applied all entries of earlier terms; else 0. */
   readonly ledTerm: number;
   /** `host:port` of the manager on the node that leads, as far as is known. */
   readonly leaderAddress: string | undefined;
@@ -82,7 +82,7 @@ export interface MetadataSlot {
   rows(): MetadataRows | undefined;
   /** Proposes a transaction, if this node leads. */
   propose(txn: MetadataTxn): Promise<SlotAnswer>;
-  /** True once the replica here has applied all that was decided before the call. */
+  /** Resolves with true once the local replica has applied all that was committed before the call. */
   catchUp(): Promise<boolean>;
   /** Called when rows, replica or leader may have changed. At most one listener; undefined: none. */
   onChange: (() => void) | undefined;

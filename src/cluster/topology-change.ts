@@ -14,13 +14,13 @@ export interface TopologyChange {
   /** Nodes that are new or have changed. */
   readonly nodes: readonly NodeInfo[];
   readonly goneNodeIds: readonly number[];
-  /** Tables that are new, or have changed in more than single groups. Without groups: these are as before. */
+  /** Tables that are new, or have changed in more than single groups. If a table's `groups` is empty, the earlier ones stay. */
   readonly tables: readonly TableInfo[];
   /** Ids of the `tables` whose `starts` hold only the new ones. Absent: none. */
   readonly keptStartsTableIds?: readonly number[];
   readonly goneTableIds: readonly number[];
   readonly groups: readonly GroupChange[];
-  /** The whole list, here and below; absent: as before. */
+  /** This list and the two below are sent whole, and are absent if unchanged. */
   readonly droppedTableIds?: readonly number[];
   readonly removedNodeIds?: readonly number[];
   readonly users?: readonly UserInfo[];
@@ -98,7 +98,7 @@ function settingsOf({ starts: _starts, ...table }: TableInfo): TableInfo {
   return { ...table, groups: [] };
 }
 
-/** Undefined unless the table has all starts that it had, in their places. */
+/** The starts that were appended. Undefined unless all earlier starts are unchanged. */
 function addedStarts({ starts: before }: TableInfo, { starts: after }: TableInfo): TableInfo['starts'] {
   if (before === undefined || after === undefined) return undefined;
   const isKept = before === after || before.every((start, slot) => start === after[slot]);
@@ -155,7 +155,7 @@ function missing(before: Iterable<number>, after: ReadonlySet<number>): readonly
   return [...before].filter((id) => !after.has(id));
 }
 
-/** Plain data, mostly the very same object. */
+/** Compares plain data by its JSON. Mostly both are the same object, which saves that work. */
 function isSame(one: object, other: object | undefined): boolean {
   return one === other || (other !== undefined && JSON.stringify(one) === JSON.stringify(other));
 }

@@ -26,7 +26,7 @@ export interface Topology {
   readonly users?: readonly UserInfo[];
 }
 
-/** A user with rights of its own; under the name `default` what is left to the default user. */
+/** A user with rights of its own. One named `default` restricts the default user. */
 export interface UserInfo {
   readonly name: string;
   /** What it may do, as ACL LIST shows it, passwords as SHA-256 hashes (commands/acl/). One character a byte. */
@@ -35,7 +35,7 @@ export interface UserInfo {
   readonly tables?: readonly string[];
 }
 
-/** Changes a user from what the caller has read to what it wants; undefined: no such user. */
+/** A compare-and-set of one user: `before` is what the caller has read, `after` what it wants. Undefined: no such user. */
 export interface UserChange {
   readonly name: string;
   readonly before: UserInfo | undefined;
@@ -80,9 +80,9 @@ export interface TableInfo {
   /** More replicas than now were asked for: PM adds them as machines join. Absent: the table has what was asked for. */
   readonly replicasWanted?: number;
   readonly mode: 'quorum' | 'async';
-  /** `scrypt$N$r$p$salt$hash` (password.ts); undefined: open to all who may connect. */
+  /** `scrypt$N$r$p$salt$hash` (password.ts); undefined: no password is needed. */
   readonly passwordHash?: string;
-  /** The password before, valid until it is dropped. */
+  /** Hash of the previous password, which stays valid until it is dropped. */
   readonly olderPasswordHash?: string;
   /** Keys lie in the order of their names, and slots are split between them; absent: by hash. */
   readonly by?: 'range';
@@ -106,14 +106,14 @@ export interface Cut {
   readonly groupId: number;
   /** The first position that moves to the new slot. */
   readonly at: Position;
-  /** The new slot's group: it gets this position and all behind it. */
+  /** The new slot's group: it gets the old slot's positions from `at` on. */
   readonly sisterId: number;
 }
 
 export interface Merge {
-  /** The group that stays and gets the keys of both. */
+  /** The target: the group that stays and gets the keys of both. */
   readonly groupId: number;
-  /** The group that goes. */
+  /** The source: the group that is dissolved. */
   readonly guestId: number;
 }
 
@@ -133,14 +133,14 @@ export interface GroupInfo {
   readonly recovery?: Recovery;
 }
 
-/** A group that lost its majority goes on with a single member, which then takes others in. */
+/** The order to recover a group that lost its majority: the survivor becomes its only voter, and then adds other members. */
 export interface Recovery {
   readonly survivor: GroupMember;
-  /** All other members of that time. The group ignores them, and a replica that finds itself here destroys itself. */
+  /** The members that were lost. The group ignores them, and a replica that is listed here destroys itself. */
   readonly givenUp: readonly GroupMember[];
 }
 
-/** One life of a group's replica on a node: a node that holds the group again is another member. */
+/** A replica as its group knows it. A node that holds the group a second time is another member, with another incarnation. */
 export interface GroupMember {
   readonly nodeId: number;
   /** 0 for the initial voters. */
@@ -157,14 +157,14 @@ export interface NodeReport {
   /** End of the node's TLS certificate, in milliseconds since 1970. Absent without TLS. */
   readonly certificateEndsMs?: number;
   readonly replicas: readonly ReplicaReport[];
-  /** Desired members on this node that can't go on and have to be replaced. */
+  /** Desired members on this node that are damaged and have to be replaced. */
   readonly damaged?: readonly DamagedMember[];
 }
 
 export interface DamagedMember {
   readonly groupId: number;
   readonly incarnation: number;
-  /** For people. */
+  /** What is wrong, as a text for operators. */
   readonly why: string;
 }
 
@@ -174,14 +174,14 @@ export interface ReplicaReport {
   readonly leaderNodeId: number;
   readonly term: number;
   readonly lastIndex: number;
-  /** Term of that entry. Absent: reported by an earlier version. */
+  /** Term of the last entry. Absent: reported by an earlier version. */
   readonly lastTerm?: number;
   readonly commitIndex: number;
   readonly appliedIndex: number;
   readonly keys: number;
   /** Approximate bytes of its rows on the disk. Absent: not measured yet, or reported by an earlier version. */
   readonly bytes?: number;
-  /** The interval of keys that it has, as text (slot/model/position.ts); empty while it takes in another slot's. Absent: reported by an earlier version. */
+  /** The replica's interval of keys, as text (slot/model/position.ts); empty during a merge into it. Absent: reported by an earlier version. */
   readonly keysOf?: string;
   /** Reported by a leader in a table by range: where its slot had best be split. */
   readonly cutAt?: string;
@@ -204,7 +204,7 @@ export interface TransferOrder {
   readonly toNodeId: number;
 }
 
-/** The node's side of its session with PM; `grpc-placement-client` for real. */
+/** The node's side of its session with PM. rpc/placement-client.ts implements it, and so does the simulator. */
 export interface PlacementClient {
   /** Why there is no session with PM; empty while there is one, or nothing is known yet. */
   readonly trouble?: string;
@@ -215,11 +215,11 @@ export interface PlacementClient {
   report(report: NodeReport): void;
   /** Called when the node that carries the manager at this address has gone silent, and when it is back. */
   carrierChanged?(address: string, isGone: boolean): void;
-  /** Asks for a numbered database, which a later topology then holds. Rejects with the reason when it isn't made, or may not be. */
+  /** Asks for a numbered database, which a later topology then holds. Rejects if that failed, or the outcome is unknown. */
   openDatabase(number: number): Promise<void>;
   /**
-   * Resolves with the epoch of a topology that holds the change. `isDone` false: nothing was changed, as the user had been changed by another client, which
-   * that topology shows. Rejects with the reason when nothing was changed, or that isn't known.
+   * Resolves with the epoch of a topology that holds the change. If `isDone` is false, another client changed the user first and nothing was changed:
+   * that topology shows the other change. Rejects if the change was refused, or the outcome is unknown.
    */
   changeUser(change: UserChange): Promise<{ readonly epoch: number; readonly isDone: boolean }>;
   close(): Promise<void>;
@@ -230,7 +230,7 @@ export interface PlacementHandlers {
   onRegistered(identity: { readonly clusterId: string; readonly nodeId: number }): Promise<void>;
   onTopology(topology: Topology): void;
   onTransfers(orders: readonly TransferOrder[]): void;
-  /** What the cluster as a whole waits for, in words; empty: nothing. */
+  /** Called with the text that says what the cluster is waiting for; empty if it waits for nothing. */
   onNotice?(text: string): void;
   onUp(): void;
   onDown(why: string): void;

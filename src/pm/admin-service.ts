@@ -89,7 +89,7 @@ export function adminHandlers(manager: Manager, calls: Calls): UntypedServiceImp
   };
 }
 
-/** Registers calls that change what nodes know: each is answered once the nodes know it. */
+/** Makes handlers for calls that change the topology: each replies only after the nodes have the new one, or the wait for them has timed out. */
 function changes(manager: Manager, calls: Calls) {
   return <Request extends object, Response>(
     method: string,

@@ -1,12 +1,11 @@
 /**
- * Spreads leadership: which groups should hand over, and to whom, so that nodes lead about equally many, of each table and
- * overall. Pure.
+ * Spreads leadership: which groups should get another leader, and on which node, so that nodes lead about equally many, of each table and overall.
+ * Pure.
  *
- * Leadership can go only where a replica is, so the way from a full node to an empty one may lead over others: A hands a
- * group to B, and B another one to C. Nodes are the vertices of a graph, "u leads a group that v could lead" the edges; a
- * shortest path from a node to one that leads at least two fewer makes the spread better by moving as few as there is a way
- * to. When no such path is left, nothing better exists. Tables are evened one by one, then the sum over tables is, along
- * edges that leave each table as even as it was.
+ * Leadership can go only where a replica is, so the way from a full node to an empty one may lead over others: A hands a group to B, and B another
+ * one to C. Nodes are the vertices of a graph, "u leads a group that v could lead" the edges; a shortest path from a node to one that leads at least
+ * two fewer improves the spread with the fewest transfers. When no such path is left, nothing better exists. Tables are evened one by one, then the
+ * sum over tables is, along edges that leave each table as even as it was.
  */
 import { grouped } from '../grouped.js';
 
@@ -18,10 +17,7 @@ export interface GroupLeadership {
   readonly targetNodeIds: readonly number[];
 }
 
-/**
- * The same for an operator who wants all leaders in one place: what a preferred node could lead goes there and stays there, and
- * only the rest is spread.
- */
+/** Like `balanceLeaders`, but with preferred nodes: they get and keep every group that they can lead, and only the other groups are spread. */
 export function placeLeaders(
   groups: readonly GroupLeadership[],
   isPreferred: (nodeId: number) => boolean,
@@ -112,7 +108,7 @@ class Board {
     // The node that leads most gives up groups first.
     const sources = [...counts.keys()].sort((a, b) => counts.get(b)! - counts.get(a)! || a - b);
     if (sources.length === 0 || counts.get(sources[0]!)! - counts.get(sources.at(-1)!)! < 2) return undefined;
-    // What was reached from a fuller node in vain leads no emptier one anywhere, either.
+    // Nodes that a failed search from a fuller node has reached are skipped: no path from them can succeed either.
     const reached = new Set<number>();
     for (const source of sources) {
       if (reached.has(source)) continue;
@@ -133,7 +129,7 @@ class Board {
     return new Map(moved.map((group) => [group.groupId, this.leaderOf.get(group.groupId)!]));
   }
 
-  /** Edges that leave a node, sorted by their ends. One group for each is enough. A group that has moved already is preferred: it costs no further transfer. */
+  /** A node's outgoing edges, sorted by target, one for each target. A group that has moved already is preferred: it costs no further transfer. */
   private edges(from: number, led: Iterable<GroupLeadership>, allowed: Allowed): readonly Edge[] {
     const out = new Map<number, Edge>();
     for (const group of led) {

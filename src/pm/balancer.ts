@@ -3,10 +3,10 @@
  * load-exchange.ts does. An operator may name a preferred leader: it gets all leaderships that it can have, under the same
  * conditions, and other nodes get them only while it is away.
  *
- * An election or a returning node must never set off a storm of transfers. So a leader is moved only when the group's members
- * are the desired ones, it has led for `SETTLED_MS`, and its successor has been up as long and is nearly caught up. After an
- * order the group rests, whether its leader moved or not. Each round sends a few orders, and counts those of the last seconds
- * as carried out: else it would relieve the same node twice.
+ * An election or a returning node must never set off a storm of transfers. So a leader is moved only when the group's members are the desired ones,
+ * it has led for `SETTLED_MS`, and its successor has been up as long and is nearly caught up. After a transfer order the group is left alone for
+ * `ORDER_REST_MS`, whether its leader moved or not. Each round sends a few orders, and counts those of the last seconds as carried out: else it would
+ * relieve the same node twice.
  */
 
 import { changingGroups } from '../cluster/changing-groups.js';
@@ -27,11 +27,11 @@ const ORDER_REST_MS = 30_000;
 /** A leader that an operator chose stays longer than one that the balancer chose. */
 const MANUAL_REST_MS = 300_000;
 /**
- * A plan looks at every slot. After one without orders the next one waits so long for each of them: with ten thousand slots five seconds, with a
- * hundred no longer than the manager's tick.
+ * Planning visits every slot, so after a plan without orders the next one waits this long per slot: five seconds with ten thousand slots, less than
+ * the manager's tick with a hundred.
  */
 const REST_MS_A_SLOT = 0.5;
-/** Orders of one round: so many, or this share of all slots where that is more. So the number of rounds doesn't grow with the slots. */
+/** A round sends at most this many orders, or `ORDERS_SHARE` of all slots if that is more: the number of rounds doesn't grow with the slots. */
 const ORDERS_A_ROUND = 32;
 const ORDERS_SHARE = 0.01;
 const LAG_ENTRIES_MAX = 1000;
@@ -54,7 +54,7 @@ export class Balancer {
     this.pending.delete(groupId);
   }
 
-  /** Transfer orders for each node that leads now. */
+  /** The transfer orders to send now, keyed by the node that leads their groups. */
   plan(state: State): ReadonlyMap<number, readonly TransferOrder[]> {
     const nowMs = this.env.monotonicMs();
     if (nowMs < this.nextPlanMs) return new Map();

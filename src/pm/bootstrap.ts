@@ -1,8 +1,9 @@
 /**
- * Makes table `default` once enough nodes are alive. Until then no client can be served, and the reason stands where people
- * look for it: in the log, in status, and in /readyz of each node.
+ * Makes table `default` once enough nodes are alive. Until then no client can be served, and the reason is shown in the log, in status, and in
+ * /readyz of each node.
  *
- * Nodes that found a cluster together also wait for the copies of the manager's slot: once they are ready, any of them may be lost.
+ * Nodes that found a cluster together also wait until the manager's slot has all its replicas: a cluster that reports ready must survive the loss of
+ * any one node.
  */
 import type { Env } from '../env.js';
 import { lacksManagerCopies } from './manager-copies.js';

@@ -2,7 +2,7 @@
  * What every unary call goes through: it is admitted, then forwarded to the leading PM or answered here; errors become statuses.
  *
  *   not admitted          UNAUTHENTICATED
- *   another PM leads      the call is passed on, once; a read falls back to what this PM knows when the leader is away
+ *   another PM leads      the call is passed on, once; a read falls back to what this PM knows when the leader is unreachable
  *   a PmError             its status and sentence
  *   anything else         INTERNAL, and the log
  */
@@ -43,7 +43,7 @@ export const WRITE: CallKind = { isRead: false };
 const FORWARDED = 'talus-forwarded';
 /** Longer than the longest wait of any handler. */
 const FORWARD_TIMEOUT_MS = 9000;
-/** A PM that leads no more has so long to answer a forwarded call. A machine without power would keep the caller waiting for many seconds. */
+/** How long a forwarded call is still awaited after its PM has lost leadership. If that machine lost power, the call would hang for many seconds. */
 const DEPOSED_MS = 300;
 const LEADER_LOOK_MS = 100;
 
@@ -70,7 +70,7 @@ export class Calls {
     this.channels.clear();
   }
 
-  /** The status that the caller gets for an error, with the address where it should ask instead. */
+  /** The gRPC status for an error. Its metadata has the leading PM's address if the error names one. */
   failure(method: string, error: unknown): { code: number; details: string; metadata?: Metadata } {
     if (error instanceof PmError) {
       const metadata = new Metadata();
@@ -120,7 +120,7 @@ export class Calls {
     return this.whileLeading(leader, channel.unary(method, request, deadlineMs, { [FORWARDED]: '1' }));
   }
 
-  /** Gives a forwarded call up when its PM leads no more. */
+  /** Waits for a forwarded call, but rejects `DEPOSED_MS` after the PM that it went to has lost leadership. */
   private whileLeading<Response>(leader: string, call: Promise<Response>): Promise<Response> {
     const { env } = this.options;
     let timer: Timer | undefined;

@@ -1,12 +1,12 @@
 /**
- * PM's image of its metadata. All changes go through `commit`.
+ * PM's in-memory copy of its metadata. All changes go through `commit`.
  *
  * Every PM follows the store by a watch; the leading one also writes. A commit compares the cluster record's revision and the
  * leader's key: of two PMs that both believe they lead only one can write, and a change is always made from the newest state.
  * After a conflict or an unknown outcome the store is read back: the write has happened if the cluster record has its `commitId`.
  *
- * Commits run one after another. The image only moves forward, by revision, and keeps answering reads while the store is away.
- * A home with the mark of a move (home/mark.ts) has no state to read or to change.
+ * Commits run one after another. The copy only moves forward, by revision, and keeps answering reads while the store is unreachable. A store that
+ * `talus pm move` has marked (home/mark.ts) has no state to read or to change.
  */
 import { invariant } from '../assert.js';
 import type { Env } from '../env.js';
@@ -40,7 +40,7 @@ export interface CatalogOptions {
   readonly env: Env;
   /** The compare that proves this PM's leadership; undefined while it doesn't lead. */
   fence(): StoreCompare | undefined;
-  /** Makes the metadata where there is none. Absent: that of an empty cluster. */
+  /** Makes the initial metadata for an empty store. Absent: it starts as an empty cluster. */
   readonly founding?: (() => State) | undefined;
   /** Called after every change of the state, whichever PM made it. */
   onState(state: State): void;
@@ -52,7 +52,7 @@ export class Catalog {
   private readonly records = new Map<string, StoreRecord>();
   private revision = 0;
   private current: State | undefined;
-  /** When this PM was last elected or its metadata arrived, on the monotonic clock, and the nodes that there were. */
+  /** When this PM was last elected or received moved metadata, on the monotonic clock, and the nodes that were registered then. */
   began: { readonly atMs: number; readonly nodeIds: readonly number[] } | undefined;
   private tail: Promise<unknown> = Promise.resolve();
   private readonly watch: Watch;
@@ -64,12 +64,12 @@ export class Catalog {
     });
   }
 
-  /** Undefined until the store was reached and some PM has led once, and while it has the mark of a move. */
+  /** Undefined until the store was reached and some PM has led once, and while the store is marked by `talus pm move`. */
   get state(): State | undefined {
     return this.current?.cluster.move === undefined ? this.current : undefined;
   }
 
-  /** As `state`, also with the mark of a move. */
+  /** Like `state`, but also while the store is marked by `talus pm move`. */
   get stored(): State | undefined {
     return this.current;
   }
@@ -86,7 +86,7 @@ export class Catalog {
     this.watch.close();
   }
 
-  /** On election: the image becomes at least as new as the last write of any former leader; a new cluster is named. */
+  /** Called on election: reads all that earlier leaders wrote, and writes the initial metadata if the store has none. */
   begin(): Promise<void> {
     return this.enqueue(async () => {
       await this.reload();
@@ -96,8 +96,8 @@ export class Catalog {
   }
 
   /**
-   * `decide` sees the newest state and answers the change, or undefined when there is nothing to do; it may run again after a
-   * conflict. Resolves with the state after it. UNAVAILABLE says when the change may have happened.
+   * Commits one change. `decide` gets the newest state and returns the change, or undefined when there is nothing to do; it may run again after a
+   * conflict. Resolves with the resulting state. The message of an UNAVAILABLE says whether the change may have happened.
    */
   commit(decide: (state: State) => Change | undefined): Promise<State> {
     return this.enqueue(async () => {
@@ -112,7 +112,7 @@ export class Catalog {
     });
   }
 
-  /** Where metadata may be founded anew, what is missing in the store is missing, whatever this PM remembers. */
+  /** Whether the store lacks the cluster record that `founding` would supply. A state that this PM still has in memory doesn't count then. */
   private get isToBeFounded(): boolean {
     return this.options.founding !== undefined && !this.records.has(CLUSTER_KEY);
   }
@@ -140,7 +140,7 @@ export class Catalog {
     if (fence === undefined)
       throw new PmError('UNAVAILABLE', `nothing was changed: ${store.trouble ?? 'this PM does not lead'}`);
     const state = this.current;
-    // What a node's manager remembers of an earlier slot must not become the metadata of a new one.
+    // State that is left in memory from an earlier manager's slot must not be written into a new one.
     if (state === undefined || this.isToBeFounded)
       throw new PmError('UNAVAILABLE', 'nothing was changed: metadata not read yet');
     const change = decide(state);
@@ -184,7 +184,7 @@ export class Catalog {
     return done;
   }
 
-  /** The state when our write turns out to have happened, undefined when it has not. */
+  /** Reloads the store. Returns the state if the last commit in it is the one with this id, else undefined. */
   private async readBack(commitId: string): Promise<State | undefined> {
     try {
       await this.reload();
@@ -227,7 +227,7 @@ export class Catalog {
   }
 
   private takeChanges(changes: readonly StoreChange[]): void {
-    // Skips what the image has. The changes of a transaction arrive together, so they are all new or all old.
+    // Skips revisions that were applied already. The changes of a transaction arrive together, so they are all new or all old.
     const known = this.revision;
     for (const change of changes) {
       const revision = change.kind === 'put' ? change.record.revision : change.revision;
@@ -249,7 +249,7 @@ export class Catalog {
     if (unchanged && this.current?.cluster.epoch === state.cluster.epoch) return;
     const hasArrived = this.current?.cluster.move !== undefined && state.cluster.move === undefined;
     this.current = state;
-    // No node has reported here yet, as after an election.
+    // As after an election, no node has reported to this PM yet.
     if (hasArrived) this.noteBeginning();
     this.options.onState(state);
   }

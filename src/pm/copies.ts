@@ -1,7 +1,7 @@
 /**
  * How many copies each slot of a table has: as many as were asked for, or as many as there are machines for until others join. Pure.
  *
- * A table can also be made while a node is away. Some members of its slots are then away, but never a majority of one slot's.
+ * A table can also be made while a node is down. Some members of its slots are then down, but never the majority of any slot.
  */
 import type { TableInfo } from '../cluster/topology.js';
 import { groupsOf, type NodeRecord, type State, takesCopies } from './model.js';
@@ -11,7 +11,10 @@ interface NodesAlive {
   isAlive(nodeId: number): boolean;
 }
 
-/** Two copies on two machines, so that the loss of one loses no data. Else an odd number: an even one survives no more losses. */
+/**
+ * How many copies fit on these machines. Two machines get two, so that losing one loses no data; more get an odd number, as an even one survives no
+ * more failures.
+ */
 export function copiesFor(wanted: number, machines: number): number {
   if (machines >= wanted) return wanted;
   return machines <= 2 ? machines : machines - ((machines + 1) % 2);
@@ -23,8 +26,8 @@ export interface Homes {
 }
 
 /**
- * Nodes for a new table's slots: all that are alive and, where these are on too few machines, some that are away.
- * A node that is away and holds no copy is left out: its copies may have been made anew elsewhere, because it is lost.
+ * Nodes for a new table's slots: all that are alive and not draining, plus some that are down if those are on too few machines. A node that is down
+ * and holds no copy is left out: it may be lost, and have been replaced.
  */
 export function homesFor(wanted: number, state: State, view: NodesAlive): Homes {
   const { nodes } = state;
@@ -42,7 +45,7 @@ export function homesFor(wanted: number, state: State, view: NodesAlive): Homes 
   return { nodes: homes, copies };
 }
 
-/** Copies that the table is to have. An earlier PM that raises `replicas` leaves a smaller `replicasWanted` behind. */
+/** The desired number of copies. The larger field counts: a PM of an earlier version raises `replicas` and leaves `replicasWanted` as it was. */
 export function wantedCopies({ replicas, replicasWanted = 0 }: TableInfo): number {
   return Math.max(replicas, replicasWanted);
 }

@@ -1,6 +1,6 @@
 /**
- * Gives slots the copies that they lack as soon as there are machines for them. Copies are lacking where a table was made with
- * too few machines (copies.ts), and where a slot went on with a single copy (lost-majority.ts).
+ * Gives slots the copies that they lack as soon as there are machines for them. Copies are lacking where a table was made with too few machines
+ * (copies.ts), and where a slot was recovered from a single copy (lost-majority.ts).
  */
 
 import { changingGroups } from '../cluster/changing-groups.js';
@@ -40,7 +40,7 @@ export function moreCopies(state: State, view: CopiesView): Change | undefined {
   return undefined;
 }
 
-/** Slots without a leader wait: nothing can be copied from them. */
+/** The table with more desired members, or undefined. Slots without a leader or a majority are skipped: they can't add members. */
 function grown(state: State, table: TableInfo, copies: number, view: CopiesView): TableInfo | undefined {
   const short = table.groups.filter(
     (group) =>

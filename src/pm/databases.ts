@@ -2,8 +2,8 @@
  * Makes a numbered database, with the settings of table default. Pure.
  *
  * - It begins with one slot, as every table, however many table default has: it is split as it grows.
- * - It is made while a node is down, too: clients select it when they start, whatever the cluster is going through. Its replicas then
- *   include nodes that are away, never so many that a slot would be without a majority.
+ * - It is made while a node is down, too: clients select it when they start, whatever state the cluster is in. Its replicas may then include nodes
+ *   that are down, never so many that a slot would be without a majority.
  */
 import { tableOfNumber } from '../cluster/databases.js';
 import { homesFor, wantedCopies, withCopies } from './copies.js';

@@ -2,8 +2,8 @@
  * The store for one PM on one machine: a LevelDB folder, every transaction one synced batch. The whole map is small
  * (nodes and tables), is read at opening and lives in memory; the disk is only ever written.
  *
- * Transactions run one after another. LevelDB locks its folder, so a second PM on the same one is refused at opening;
- * hence the only candidate is elected at once. Its leader key still bears a new revision each time, as in etcd.
+ * Transactions run one after another. LevelDB locks its folder, so a second PM on the same one is refused at opening; hence the only candidate is
+ * elected at once. The leader key still gets a new revision with each election, as in etcd.
  */
 
 import { dirname } from 'node:path';
@@ -150,7 +150,7 @@ function encodeRecord(record: StoreRecord): string {
   return JSON.stringify({ value: record.value, revision: record.revision } satisfies StoredRecord);
 }
 
-/** A database just made may fail to open after a power cut unless something was synced, and its folder's name with it. */
+/** Syncs a new database and its folder's directory entry: otherwise it may fail to open after a power cut. */
 async function makeDurable(database: ClassicLevel<string, string>, folder: string): Promise<void> {
   if ((await database.get(REVISION_KEY)) !== undefined) return;
   await database.put(REVISION_KEY, '0', { sync: true });

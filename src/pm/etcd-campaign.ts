@@ -1,9 +1,8 @@
 /**
  * Leadership by one etcd key bound to a lease: the PM that creates the key leads until the lease ends or the key is gone.
  *
- * A leader that was paused for longer than its lease may still take itself for the leader. That is harmless, since every write
- * of PM compares the key's revision. When the key was deleted by hand, or a restore put another PM's there, the watch reports
- * it, and the campaign begins anew.
+ * A leader that was paused for longer than its lease may still act as the leader. That is harmless, since every write of PM compares the key's
+ * revision. When the key was deleted by hand, or a restore put another PM's there, the watch reports it, and the campaign begins anew.
  */
 import type { Etcd3, Lease } from 'etcd3';
 import type { Env, Timer } from '../env.js';
@@ -57,7 +56,7 @@ export class EtcdCampaign implements Campaign {
     const lease = this.lease;
     this.lease = undefined;
     this.electedRevision = undefined;
-    // Without etcd the lease ends by itself.
+    // If etcd can't be reached, the lease expires by itself.
     await lease?.revoke().catch(() => undefined);
   }
 

@@ -10,7 +10,7 @@ export interface EtcdStoreOptions {
   readonly prefix: string;
   readonly env: Env;
   readonly callTimeoutMs?: number;
-  /** How long a dead leader keeps its key. At least 2. */
+  /** Lifetime of the leader's lease: how long the key of a dead leader stays. At least 2. */
   readonly leaseSeconds?: number;
   readonly username?: string;
   readonly password?: string;
@@ -18,7 +18,7 @@ export interface EtcdStoreOptions {
 
 type HostPolicy = ReturnType<NonNullable<NonNullable<IOptions['faultHandling']>['host']>>;
 
-/** Calls a host however often it failed before. etcd3 uses no other member of a policy. */
+/** A policy without a circuit breaker: it calls a host however often that has failed. etcd3 uses only `execute` of a policy. */
 const CALL_ALWAYS = {
   execute: async (call: (context: object) => unknown) => call({ signal: new AbortController().signal }),
 } as unknown as HostPolicy;
@@ -26,7 +26,7 @@ const CALL_ALWAYS = {
 /** The largest answer that is accepted. */
 const RECEIVE_BYTES_MAX = 64 * 1024 * 1024;
 
-/** Errors by which etcd refuses a write for good, and what an operator can do. */
+/** Errors of etcd that a retry doesn't cure, each with advice for the operator. */
 const REFUSALS: readonly (readonly [sign: RegExp, remedy: string])[] = [
   [
     /database space exceeded/,
@@ -50,12 +50,12 @@ export function clientOptions(options: EtcdStoreOptions): IOptions {
   const timeoutMs = options.callTimeoutMs ?? 3000;
   return {
     hosts: [...options.hosts],
-    // Streams live long and are watched by keepalives. A call must not hang its caller.
+    // Only unary calls get a deadline: streams are long-lived, and keepalives detect their failure.
     defaultCallOptions: (context) => (context.isStream ? {} : { deadline: options.env.wallMs() + timeoutMs }),
     grpcOptions: {
       'grpc.keepalive_time_ms': 10_000,
       'grpc.keepalive_timeout_ms': 5_000,
-      // A proxy in the environment is for the web: it would stand between PM and its metadata.
+      // Ignore HTTP proxies in the environment: they are meant for web traffic, not for PM's metadata.
       'grpc.enable_http_proxy': 0,
       'grpc.max_receive_message_length': RECEIVE_BYTES_MAX,
     },

@@ -8,10 +8,10 @@
  *     and one reset ends more streams than that: the lease would run out meanwhile.
  *   - It limits the size of an answer: lists are read in pages, all of one revision.
  *   - It refuses to write (no space, too large a request): the error says what to do.
- *   - The lease runs out while etcd is away: leadership is lost, and campaigned for again (etcd-campaign.ts).
+ *   - The lease runs out while etcd is unreachable: leadership is lost, and campaigned for again (etcd-campaign.ts).
  *
- * etcd3 repeats a call whose answer got lost. A repeated transaction then conflicts with its first self, so `conflict`
- * does not prove that nothing happened; the catalog marks its commits and reads back (catalog.ts).
+ * etcd3 repeats a call whose answer got lost. A repeated transaction then conflicts with its own first attempt, so `conflict` does not prove that
+ * nothing happened; the catalog marks its commits and reads back (catalog.ts).
  */
 
 import { Etcd3 } from 'etcd3';
@@ -39,7 +39,7 @@ const NO_ANSWER = /UNAVAILABLE|DEADLINE_EXCEEDED|No connection|ECONN|timed out|d
 const PAGE_RECORDS = 32;
 
 export class EtcdStore implements MetadataStore {
-  /** Why the last call failed; undefined if it didn't. It is never old: the watches call again and again while etcd is away. */
+  /** Why the last call failed; undefined if it didn't. This stays current, because the watches keep retrying while etcd is unreachable. */
   trouble: string | undefined;
   private readonly client: Etcd3;
   private readonly env: Env;

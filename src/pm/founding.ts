@@ -1,7 +1,8 @@
 /**
- * What the metadata begins with where nodes carry the manager and its slot is empty: the topology of the node that leads it. That is the one with
- * which the cluster was founded (node/disk/founding.ts), or its metadata is founded anew (recover.ts). A slot that
- * `talus pm move` has made begins with a mark instead, and waits for the metadata (home/mark.ts). Pure.
+ * The initial metadata for an empty manager's slot, built from the topology of the node that leads the slot. Pure.
+ *
+ * That topology is either the first one of a new cluster (node/disk/founding.ts), or one from which lost metadata is recovered (recover.ts). A slot
+ * made by `talus pm move` gets only a mark instead, and waits for the metadata (home/mark.ts).
  */
 
 import { FEATURE_LEVEL } from '../cluster/features.js';
@@ -13,11 +14,11 @@ import { slotMoveId } from './home/mark.js';
 import { emptyState, type State } from './model.js';
 import { recovered } from './recovery.js';
 
-/** Epoch of that topology as long as no manager has written. */
+/** Epoch of a new cluster's topology before any manager has written. */
 const FIRST_EPOCH = 1;
 
 export interface Founder {
-  /** Key of the node that begins the manager. */
+  /** Registration key of the node whose manager writes the initial metadata. */
   readonly registrationKey: string;
   readonly commitId: string;
   readonly nowMs: number;

@@ -1,5 +1,5 @@
 /**
- * A group as it stands in its table's record:
+ * How a group is stored in its table's record:
  *
  *   as created      [groupId, node, node, ...]                                      the initial voters
  *   changed since   [[groupId, node, node, ...], nextIncarnation, node, incarnation, node, incarnation, ...]

@@ -1,8 +1,8 @@
 /**
  * PM's health: for gRPC's health service, for /healthz and /readyz, and as metrics.
  *
- * Healthy: it runs. Ready: it can answer, since it has read metadata once; without the store or a leader it goes on
- * answering reads, and says so.
+ * Healthy: the process runs. Ready: it has read the metadata once, and so can answer. Without the store or a leader it stays ready for reads, and
+ * gives that as the reason.
  */
 
 import { collectDefaultMetrics, Gauge, Registry } from 'prom-client';
@@ -18,7 +18,7 @@ export interface Health {
   health(): Verdict;
   ready(): Verdict;
   readonly metrics: Registry;
-  /** From now on not ready: a drain has begun. */
+  /** Called when the process begins to stop: it reports not ready from then on. */
   drain(): void;
 }
 

@@ -1,8 +1,8 @@
 /**
  * The manager that a node carries: the server of a PM process (server.ts) on the node's own slot (slot-store.ts).
  *
- * Each node of such a cluster has one. It manages while its node leads the manager's slot; else it forwards calls to the manager that does,
- * and sends nodes there.
+ * Each node of such a cluster has one. It is the leading PM while its node leads the manager's slot. Otherwise it forwards calls to the leading one,
+ * and redirects nodes' sessions there.
  */
 import type { MetadataSlot } from '../cluster/metadata-slot.js';
 import type { Topology } from '../cluster/topology.js';
@@ -29,7 +29,7 @@ export interface Carrier {
   readonly slot: MetadataSlot;
   readonly env: Env;
   readonly security: Security;
-  /** The certificate for clients, if they speak TLS: browsers are more likely to trust it than the cluster's own. */
+  /** The certificate of the client port, if that uses TLS. The HTTP port shows it: browsers are more likely to trust it than the cluster's own. */
   readonly clientCertificate: ShownCertificate | undefined;
   /** The key that the node registers with. */
   readonly registrationKey: string;
@@ -40,7 +40,7 @@ export interface Carrier {
   isReachable(nodeId: number): boolean;
 }
 
-/** Rejects with an Error of one line when a port cannot be had. */
+/** Rejects with a one-line Error when a port can't be opened. */
 export async function startCarriedManager(settings: CarrierSettings, node: Carrier): Promise<Pm> {
   const { slot, env, security, registrationKey } = node;
   const { host, advertiseHost = host, managerPort: port, managerHttpPort: httpPort } = settings;
@@ -48,7 +48,7 @@ export async function startCarriedManager(settings: CarrierSettings, node: Carri
   const clusterId = () => node.clusterId();
   const store = new SlotStore(slot, env);
   const advertise = hostPort(advertiseHost, port);
-  // Nodes that found a cluster together wait for each other. Else one is enough to begin with: slots get more copies as machines join.
+  // With `bootstrap`, table default waits for all nodes listed in `pm`. Otherwise one is enough: slots get more copies as machines join.
   const bootstrapNodes = settings.bootstrap ? new Set(settings.pm).size : 1;
   const config = { ...settings, port, httpPort, advertise, bootstrapNodes };
   const founding = () =>

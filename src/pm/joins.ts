@@ -28,7 +28,7 @@ export interface JoinFiles {
 
 export interface JoinOptions extends Omit<CallsOptions, 'service' | 'tokenRequired'> {
   readonly files: JoinFiles;
-  /** Tells whether a node of the cluster has this name. */
+  /** Whether a node of the cluster has this name, and if so whether it is alive. */
   readonly isTaken: (name: string) => 'alive' | 'down' | undefined;
   /** `host:port` of the nodes that carry the manager. Empty where the manager is a separate process. */
   readonly managers: () => readonly string[];
@@ -47,7 +47,7 @@ export class Joins {
     this.calls = new Calls({ ...options, service: joinService(), tokenRequired: false });
   }
 
-  /** `members` gets the calls that other managers pass on; callers of `uncertified` who want something else are told why they don't get it. */
+  /** Serves Join on both servers: `members` gets the calls that other managers forward. On `uncertified` all other services refuse, with the reason. */
   serveOn(members: Server, uncertified: Server): void {
     const handlers = {
       Join: this.calls.unary('Join', READ, (request: JoinRequest) => this.welcome(request)),

@@ -1,6 +1,6 @@
 /**
- * How many commands a second each slot runs at least, minute after minute: its lowest rate in any of the last spans. A burst that is over says
- * nothing about the next minutes. Pure.
+ * Each slot's sustained load: its lowest rate of commands in any of the last few spans of time. A short burst doesn't count, since it says nothing
+ * about the next minutes. Pure.
  */
 
 import type { Activity } from '../cluster/activity.js';
@@ -28,7 +28,7 @@ export class LastingLoads {
     for (const { groupId, commands } of slots) newest.set(groupId, (newest.get(groupId) ?? 0) + commands);
   }
 
-  /** Commands a second. */
+  /** The slot's lowest rate in the completed spans, in commands a second. */
   of(groupId: number, nowMs: number): number {
     this.turnTo(nowMs);
     const least = minOf(this.spans.slice(1).map((span) => span.get(groupId) ?? 0));

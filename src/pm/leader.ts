@@ -1,8 +1,8 @@
 /**
  * Which of several PMs leads. The store's campaign decides; the fence it gives goes into every write.
  *
- * While the store is away no PM can be elected, and the last leader keeps serving nodes from memory. It sends them to another PM only
- * when that one is known to lead.
+ * While the store is unreachable no PM can be elected, and the last leader keeps serving nodes from memory. It sends them to another PM only when
+ * that one is known to lead.
  */
 import type { Env, Timer } from '../env.js';
 import type { Campaign, MetadataStore, StoreCompare } from './store.js';
@@ -64,14 +64,14 @@ export class Leadership {
     return isOther ? this.knownLeader : undefined;
   }
 
-  /** Why nothing can be changed now; undefined: it can, here or at the PM that leads. */
+  /** Why the metadata can't be changed now; undefined if it can, here or at the leading PM. */
   get trouble(): string | undefined {
     const { trouble } = this.options.store;
     if (trouble !== undefined) return trouble;
     return this.isLeading || this.otherLeader !== undefined ? undefined : 'no placement manager (PM) leads';
   }
 
-  /** Gives way at once, so that the next PM need not wait for the lease to end. */
+  /** Gives up leadership at once, so that the next PM need not wait for the lease to expire. */
   async resign(): Promise<void> {
     this.timer?.cancel();
     this.held = undefined;

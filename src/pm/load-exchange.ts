@@ -1,13 +1,13 @@
 /**
  * Which two slots should exchange their leaders, where each node leads equally many and one of them has much more to do. Pure.
  *
- * An exchange leaves the numbers of leaderships as they are, so it never works against balance.ts; and it is worth a moment without a
- * leader only where it helps the busiest node by much. One at a time: asked again, the next one is named, until nothing is worth it.
+ * An exchange leaves the numbers of leaderships as they are, so it never works against balance.ts; and since it briefly interrupts both slots, it is
+ * made only if it relieves the busiest node by much. Each call returns one exchange at most.
  */
 import type { GroupLeadership } from './balance.js';
 
 export interface LoadedLeadership extends GroupLeadership {
-  /** Commands a second, as far as they last (lasting-loads.ts): a burst is over before its slot has a new leader. */
+  /** Sustained commands a second (lasting-loads.ts). Bursts don't count: they are over before the slot has a new leader. */
   readonly load: number;
 }
 

@@ -1,9 +1,9 @@
 /**
- * A slot that has lost its majority for good: which copy goes on alone, and what is lost with the others. Pure.
+ * Recovery of a slot that has lost its majority for good: which copy (the survivor) becomes its only voter, and what is lost with the others. Pure.
  *
- * Raft can't tell nodes that are lost from nodes that can't be reached, so an operator has to decide. The freshest log that is left wins, by
- * Raft's own measure; its node acts when it gets the topology (node/replicas/survivors.ts). The lost copies no longer count. Those that are
- * alive stay desired, under new incarnations, and the slot gets further copies as machines join (copy-growth.ts).
+ * Raft can't tell nodes that are lost from nodes that can't be reached, so an operator has to decide. The remaining copy with the most up-to-date
+ * log, by Raft's rule, is the survivor; its node acts when it gets the topology (node/replicas/survivors.ts). The lost copies no longer count. Those
+ * that are alive stay desired, under new incarnations, and the slot gets further copies as machines join (copy-growth.ts).
  */
 
 import { invariant } from '../assert.js';
@@ -20,11 +20,11 @@ import { withMembers } from './tables.js';
 export interface Recovered {
   readonly change: Change;
   readonly survivorNodeId: number;
-  /** Which copy goes on and what may be lost, for people. */
+  /** Says to the operator which copy survives and what may be lost. */
   readonly text: string;
 }
 
-/** Throws when the slot may come back by itself, and when no copy is left. */
+/** Plans the recovery. Throws if the slot can still recover by itself, or if no copy is left. */
 export function recoveryOf(state: State, tableName: string, slot: number, view: CopiesView): Recovered {
   const group = slotNamed(state, tableName, slot);
   const where = `slot ${slot} of ${tableName}`;
@@ -71,8 +71,8 @@ function freshest(group: GroupInfo, voters: readonly GroupMember[], view: Copies
 }
 
 /**
- * The voters that are lost, and the lost members that the survivor's own log names. Copies that are alive beside the survivor are not given up:
- * should it be lost before it leads, one of them can go on. The group removes them once it has proved that it works without them.
+ * The members to give up: the lost voters, and the lost members in the survivor's own configuration. Other living copies are not given up, so that
+ * one of them can take over if the survivor is lost before it leads. The group removes them once it has proved that it works without them.
  */
 function givenUpWith(
   group: GroupInfo,
@@ -88,7 +88,7 @@ function givenUpWith(
   return givenUp;
 }
 
-/** Nodes of earlier versions can't read the log entry with which a single member goes on. */
+/** Nodes of earlier versions can't read the log entry that makes the survivor the only voter. */
 function refuseOlderNodes(state: State, view: CopiesView): void {
   const older = state.nodes.find(
     ({ nodeId, featureLevel = FIRST_LEVEL }) => featureLevel < RECOVERY_LEVEL && view.isAlive(nodeId),

@@ -1,6 +1,6 @@
 /**
- * The manager's own table has a copy on each of up to five machines, so a node that goes may leave no other place for its copy. Then the table has fewer,
- * until machines come (copy-growth.ts): it must not keep a node from being drained or replaced. Pure.
+ * The manager's own table has a copy on each of up to five machines, so when a node leaves there may be no other node for its copy. That must not
+ * block draining or replacing the node: the table gets fewer copies instead, until machines join (copy-growth.ts). Pure.
  */
 import { desiredNodeIds } from '../cluster/group-members.js';
 import { isManagerTable } from '../cluster/manager-table.js';
@@ -17,10 +17,13 @@ interface NodesView {
   leaderOf(groupId: number): LeaderView | undefined;
 }
 
-/** Fewer than these are no choice: a copy that goes needs another place then, as in all tables. */
+/** The table is shrunk only if at least this many other members remain. Otherwise the copy needs another node, as in all tables. */
 const COPIES_LEFT_MIN = 3;
 
-/** The change that takes the node's copy away; undefined where the node has none, or another node can take it. */
+/**
+ * The change that drops the node's copy, and a second one if an even number would remain. Undefined if the node has none, another node can take it,
+ * or too few would remain.
+ */
 export function fewerManagerCopies(state: State, nodeId: number, view: NodesView): Change | undefined {
   const table = state.tables.find(isManagerTable);
   const group = table?.groups[0];
@@ -42,7 +45,10 @@ export function fewerManagerCopies(state: State, nodeId: number, view: NodesView
   return { putTable: { ...rest, ...withCopies(wanted, kept.length), groups: [withMembers(group, kept)] } };
 }
 
-/** Whether the manager's slot has fewer voters than the living machines allow. False where the manager is a process of its own. */
+/**
+ * Whether the manager's slot has fewer working voters than the living machines allow, no leader, or a joint configuration. False if there is no such
+ * slot.
+ */
 export function lacksManagerCopies(state: State, view: CopiesView): boolean {
   const table = state.tables.find(isManagerTable);
   const group = table?.groups[0];

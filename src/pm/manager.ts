@@ -5,7 +5,7 @@
  * before any node gets them. Every step can be repeated after a crash at any point: a registration key that is known gets the id
  * it has, a table that exists is not made again, and what was committed but not sent goes out with the next topology.
  *
- * Only the leading PM's manager acts; the others hold the same image and answer reads.
+ * Only the leading PM's manager acts; the others keep a copy of the metadata and answer reads.
  */
 
 import { tableOfNumber } from '../cluster/databases.js';
@@ -60,19 +60,19 @@ export interface ManagerOptions extends PasswordHashing {
   readonly bootstrapNodes: number;
   readonly defaultTable: TableDefaults;
   readonly balanceLeaders: boolean;
-  /** The replicas of a node that is away for this long are made anew on others. Absent or 0: only an operator does that. */
+  /** The replicas of a node that is down for this long are replaced by new ones on other nodes. Absent or 0: only an operator does that. */
   readonly replaceAfterMs?: number;
   /** Slots beyond these limits are split. Absent: only an operator splits slots. */
   readonly growth?: GrowthLimits;
-  /** Why nothing can be changed now. */
+  /** Why the metadata can't be changed now; undefined if it can. */
   readonly trouble?: () => string | undefined;
   /** Asks the PM at an address about its cluster. */
   readonly askPm?: (address: string) => Promise<AdminCluster>;
   /** Sends this PM's address to a node that has no session here. */
   readonly tellNode?: (node: NodeInfo, cluster: ClusterRecord) => Promise<void>;
-  /** Whether the node that carries this PM reaches another one. */
+  /** Whether the node that carries this PM can reach the given node. */
   readonly isReachable?: ((nodeId: number) => boolean) | undefined;
-  /** Name of the node that shall lead all it holds; a new table's slots are led by it from the start. */
+  /** Name of the node that should lead every slot of which it has a replica, a new table's slots from the start. */
   readonly preferredLeader?: string | undefined;
 }
 
@@ -156,12 +156,12 @@ export class Manager {
     return this.options.fence() !== undefined && this.catalog.state !== undefined;
   }
 
-  /** This PM has just begun to lead, and not all nodes have reported to it yet. */
+  /** True while this PM has just begun to lead and not all nodes have reported to it yet. */
   get isSettling(): boolean {
     return !this.metadata.isHeard;
   }
 
-  /** What operators should know first. */
+  /** The cluster's risks for operators, the worst first. */
   risks(): readonly Risk[] {
     const { notice } = this.rivals;
     const trouble = this.options.trouble?.();
@@ -181,7 +181,7 @@ export class Manager {
     this.rivals.refuseForeign(registration.clusterId);
     const known = knownNode(this.state(), registration);
     if (known && isSameNode(known, registration)) {
-      // The number of the node's start is saved if the store can be reached. The node may go on without that.
+      // Save the new start number in the background: the node may run even if the store is unreachable.
       if (!hasBoot(known, registration.boot)) void this.putNode(registration).catch(() => {});
       return this.identity(known.nodeId);
     }

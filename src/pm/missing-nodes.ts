@@ -1,6 +1,6 @@
 /**
- * Sends PM's address to nodes of this cluster that have no session here. When PM was moved, or founded anew on another machine, their configuration names
- * the old one. A node that has a session with another PM keeps that, unless that PM's metadata is older.
+ * Sends PM's address to nodes of this cluster that have no session here: after PM was moved, or recovered on another machine, their configuration
+ * names the old address. A node that has a session with another PM keeps it, unless that PM's metadata is older.
  */
 import { latestAtEachAddress } from '../cluster/addresses.js';
 import type { NodeInfo } from '../cluster/topology.js';
@@ -8,7 +8,7 @@ import type { Env } from '../env.js';
 import type { ClusterRecord, State } from './model.js';
 import type { NodeRegistry } from './node-registry.js';
 
-/** A node is sent the address when it hasn't connected for this long, and again after each further rest. */
+/** A node is sent the address once it has been missing for this long, and again at this interval. */
 const REST_MS = 5000;
 const NODES_AT_ONCE = 16;
 
@@ -18,7 +18,7 @@ export class MissingNodes {
   constructor(
     private readonly env: Pick<Env, 'monotonicMs'>,
     private readonly nodeRegistry: Pick<NodeRegistry, 'isAlive'>,
-    /** Rejects where the node can't be reached. */
+    /** Sends the address to one node. Rejects if the node can't be reached. */
     private readonly tell: (node: NodeInfo, cluster: ClusterRecord) => Promise<void>,
   ) {}
 

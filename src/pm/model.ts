@@ -1,11 +1,11 @@
 /**
- * What PM keeps: one `cluster` record (identity, epoch, counters), one record a node, one a removed node, one or more a table
- * (table-records.ts), one of all users and one of what operators have asked for. Plain data, no I/O.
+ * What PM keeps: one `cluster` record (identity, epoch, counters), one record per node and per removed node, one or more per table
+ * (table-records.ts), one for all users and one for all operations. Plain data, no I/O.
  *
  * Invariants:
- *   - Every change rewrites the cluster record, which compares its revision: changes are one line of history.
+ *   - Every change rewrites the cluster record, and compares its revision, so all changes are serialized.
  *   - Counters only grow and are taken in the same transaction as what they number: no id is ever given twice.
- *   - A table's records hold its groups, with initial voters and desired members; they are written before any node hears of them.
+ *   - A table's records hold its groups, with initial voters and desired members; they are written before any node gets them.
  *   - The initial voters never change. A group's incarnations are numbered in the transaction that first desires them.
  */
 
@@ -40,9 +40,9 @@ export const DEFAULT_TABLE_NAME = 'default';
 export const MODEL_VERSION = 1;
 const VERSION_WITH_PARTS = 2;
 const VERSION_WITH_SPLITS = 3;
-/** Earlier versions don't know the mark of a move, and would go on deciding: this number stops them. */
+/** Version of a store that `talus pm move` has marked. Earlier releases would ignore the mark and keep managing: this number stops them. */
 const VERSION_WITH_MARK = 4;
-/** A node that was away for more drops than this keeps the data of the oldest. */
+/** How many ids of dropped tables are kept. A node that was down for more drops than this never deletes the data of the oldest. */
 export const DROPPED_TABLES_MAX = 10_000;
 
 export interface ClusterRecord {
@@ -58,7 +58,7 @@ export interface ClusterRecord {
   readonly droppedTableIds?: readonly number[];
   /** Hash of the configured password that table default was last given. */
   readonly obeyedPasswordHash?: string;
-  /** Set while the metadata is awaited here, and once it has left: nothing is decided then. */
+  /** Set by `talus pm move` while this store awaits the metadata, and after the metadata has left it. No commit is possible then. */
   readonly move?: MoveMark;
   /** Random, new in each transaction: shows whose transaction was the last one. */
   readonly commitId: string;
@@ -68,16 +68,16 @@ export interface NodeRecord extends NodeInfo {
   readonly registrationKey: string;
   /** Feature level of the node's build; absent: the first. */
   readonly featureLevel?: number;
-  /** An operator wants it empty: it takes no new copies. */
+  /** Set while an operator drains the node: it gets no new copies. */
   readonly draining?: true;
 }
 
-/** What is left of a node that an operator took out: enough to know it when it comes back. */
+/** The tombstone of a node that an operator removed: enough to recognize and refuse it if it comes back. */
 export interface RemovedNode {
   readonly nodeId: number;
   readonly name: string;
   readonly registrationKey: string;
-  /** Wall clock, for people. */
+  /** Wall clock; for display only. */
   readonly removedAtMs: number;
 }
 
@@ -162,7 +162,7 @@ export function decodeState(records: readonly StoreRecord[]): State | undefined 
   };
 }
 
-/** The cluster's own record comes first. `before`: what the change was decided from. */
+/** The store's writes for a change, the cluster record first. `before` is the state that the change was decided from. */
 export function writesOf(
   cluster: ClusterRecord,
   change: Change,
@@ -184,7 +184,7 @@ export function writesOf(
   return writes;
 }
 
-/** All records, the cluster's own first. */
+/** The writes that store a whole state, the cluster record first. */
 export function stateWrites(state: State): readonly StoreWrite[] {
   const { nodes, removedNodes, tables, users, operations } = state;
   const cluster = { ...state.cluster, version: versionFor(state.cluster, tables) };

@@ -1,9 +1,9 @@
 /**
- * Whether this PM may change its metadata: not while nodes have seen a later epoch than the store holds. That proves that the store was set
- * back, and its counters would give the same ids a second time.
+ * Whether this PM may change its metadata: not while nodes have seen a later epoch than the store holds. That proves that the store was restored from
+ * an older copy, and its counters would give the same ids a second time.
  *
- * Nodes report the epoch that they have seen. So a PM that has just begun to lead waits for the reports of all nodes, for `HEARD_MS` at most.
- * Without them it would take most nodes for dead.
+ * Nodes report the epoch that they have seen. So a PM that has just begun to lead waits for the reports of all nodes, for `HEARD_MS` at most. Without
+ * them it would count most nodes as down.
  */
 import { type Env, pause } from '../env.js';
 import type { Catalog } from './catalog.js';
@@ -11,7 +11,7 @@ import { PmError } from './errors.js';
 import type { NodeRegistry } from './node-registry.js';
 
 const HEARD_MS = 5000;
-/** A node that this PM's own node can't reach either is awaited no longer than this. */
+/** The shorter wait for a node that the node which carries this PM can't reach either. */
 const UNREACHED_MS = 1500;
 const POLL_MS = 50;
 
@@ -20,11 +20,11 @@ export class NewestMetadata {
     private readonly env: Env,
     private readonly catalog: Pick<Catalog, 'began' | 'reached'>,
     private readonly nodeRegistry: Pick<NodeRegistry, 'epochSeen' | 'isHeard'>,
-    /** Whether the node that carries this PM reaches another one. */
+    /** Whether the node that carries this PM can reach the given node. */
     private readonly isReachable: (nodeId: number) => boolean = () => true,
   ) {}
 
-  /** All living nodes have reported to this PM, or have had the time to. */
+  /** Whether all nodes have reported since this PM began to lead, or the wait for them is over. */
   get isHeard(): boolean {
     const { began } = this.catalog;
     if (began === undefined) return true;
@@ -34,7 +34,7 @@ export class NewestMetadata {
     return !began.nodeIds.some((nodeId) => !this.nodeRegistry.isHeard(nodeId) && isAwaited(nodeId));
   }
 
-  /** Resolves when changes may be made. */
+  /** Waits for the nodes' reports. Rejects if a node has seen a later epoch than the store holds. */
   async check(): Promise<void> {
     while (!this.isHeard) await pause(this.env, POLL_MS);
     const seen = this.nodeRegistry.epochSeen();

@@ -28,7 +28,7 @@ export class NodeChanges {
     private readonly metadata: Pick<NewestMetadata, 'check'>,
   ) {}
 
-  /** Puts the node's replicas on others, on `byWord` wherever it can hold one. */
+  /** Moves the node's replicas to other nodes: to the one that `byWord` names, wherever that can hold a replica. */
   async replace(word: string, byWord: string): Promise<Replacement> {
     await this.metadata.check();
     const node = this.node(word, 'down');
@@ -40,7 +40,7 @@ export class NodeChanges {
     );
     const count = (state: State): number => replicasByNode(groupsOf(state)).get(nodeId) ?? 0;
     const slots = count(this.catalog.state!);
-    // One table with each commit: a table is one record, and what was committed stays done.
+    // Each commit changes one table, and stays in effect if a later one fails.
     for (let left = slots; left > 0; ) {
       const state = await this.catalog.commit((now) =>
         replacementOf(now, nodeId, by?.nodeId, this.nodeRegistry),

@@ -1,11 +1,12 @@
 /**
- * Which node an operator means: by its name, which a lost node and the one in its place may share, or by its id. Pure.
+ * Finds the node that an operator means, by name or by id. A lost node and its replacement may share a name. Pure.
  *
- * Ids follow the order of registration, and names need not: `2` is taken for an id only if it can't be meant for a name. `id:2` always is one.
+ * Ids follow the order of registration, and numbers in names need not: `2` counts as an id only if it can't mean a name such as `node-2`. `id:2` is
+ * always an id.
  */
 import { PmError } from './errors.js';
 
-/** Which node a shared name means: the living one for something that it shall do, the one that is down for something that is done about it. */
+/** Which node to prefer when several share a name: the living one (say, as a move's target), or the one that is down (say, for removal). */
 export type Meant = 'alive' | 'down';
 
 export interface Named {
@@ -45,7 +46,7 @@ function byId<Node extends Named>({ nodes }: Nodes<Node>, word: string): Node | 
   throw new PmError('INVALID_ARGUMENT', `${id} may be ${either}: say ${other.name} or ${node.name}`);
 }
 
-/** `node-02` is the second one to people. */
+/** The number at the end of a name, without leading zeros: `2` for `node-02`. */
 function numberIn(name: string): string | undefined {
   return /0*(\d+)$/.exec(name)?.[1];
 }

@@ -2,8 +2,8 @@
  * What nodes report to PM: sessions and last reports. Memory only, rebuilt within a second or two after PM starts; nothing
  * durable depends on it.
  *
- * A node is alive when its session is up and it reported within `ALIVE_MS`. A group's leader is the replica that calls itself
- * leader in the highest term. A report is kept after its session ended, so that status can show what was last known.
+ * A node is alive when its session is up and it reported within `ALIVE_MS`. A group's leader is the replica that reports the role of leader with the
+ * highest term. A report is kept after its session ended, so that status can show what was last known.
  */
 
 import type { Activity } from '../cluster/activity.js';
@@ -22,7 +22,7 @@ import { SlotLoads } from './slot-loads.js';
 import { BusySlots } from './slots/busy-slots.js';
 
 export const ALIVE_MS = 5000;
-/** The longest wait for nodes to take a change. */
+/** The longest wait for nodes to report a new topology's epoch. */
 const HEARING_MS_MAX = 2000;
 const HEARING_POLL_MS = 10;
 
@@ -31,7 +31,7 @@ export interface NodeSession {
   readonly nodeId: number;
   sendTopology(topology: Topology): void;
   sendTransfers(orders: readonly TransferOrder[]): void;
-  /** What the cluster as a whole waits for; empty: nothing. */
+  /** Sends the text that says what the cluster is waiting for; empty if it waits for nothing. */
   sendNotice(text: string): void;
   end(why: string): void;
 }
@@ -102,7 +102,7 @@ export class NodeRegistry {
 
   report(report: NodeReport): void {
     const life = this.life(report.nodeId);
-    // The same list is given again where nothing has changed (rpc/report-news.ts).
+    // A report without changes of replicas has the same array object as the last one (rpc/report-news.ts).
     const isNews = !life.hasReported || life.report?.replicas !== report.replicas;
     life.report = report;
     life.hasReported = true;
@@ -184,7 +184,7 @@ export class NodeRegistry {
     this.lives.delete(nodeId);
   }
 
-  /** The newest topology that any node has seen. */
+  /** The highest epoch that any node has reported. */
   epochSeen(): number {
     return maxOf(
       [...this.lives.values()].map((life) => life.report?.epoch ?? 0),
@@ -239,7 +239,7 @@ export class NodeRegistry {
     this.leaders.set(report.groupId, { nodeId, report, sinceMs });
   }
 
-  /** Called before the node's last report is replaced: what it led then is all that it is known to lead. */
+  /** Forgets the node as leader of the groups that `isOver` picks. Call it before `replicas` is replaced: it searches only those groups. */
   private forgetLeadership(nodeId: number, isOver: (groupId: number) => boolean): void {
     for (const groupId of this.lives.get(nodeId)?.replicas.keys() ?? []) {
       if (this.leaders.get(groupId)?.nodeId === nodeId && isOver(groupId)) this.leaders.delete(groupId);

@@ -18,21 +18,21 @@ import { withMembers } from './tables.js';
 
 /** What nodes have reported. */
 export interface NodesView extends CopiesView {
-  /** 0: it has not reported to this PM. */
+  /** The node's process id; 0 if it has not reported to this PM. */
   pidOf(nodeId: number): number;
-  /** Commands a second, over some minutes. */
+  /** A slot's commands a second, averaged over some minutes. */
   loadOf(groupId: number): number;
 }
 
-/** Slots that a refusal names. */
+/** The most slots that an error message lists. */
 const SLOTS_NAMED_MAX = 8;
 
-/** Whether the group would miss the node: it is desired there, is still a member, or nothing proves that it is none. */
+/** Whether the group may still need the node: it is a desired or an actual member, or may be one for all that PM knows. */
 export function countsOn(group: GroupInfo, nodeId: number, view: NodesView): boolean {
   return countedOn(group, view.pidOf(nodeId) === 0 ? [nodeId] : [], view).has(nodeId);
 }
 
-/** All nodes that the group would miss. `unheard`: those that have not reported to this PM. */
+/** All nodes that the group may still need (see `countsOn`). `unheard` lists the nodes that have not reported to this PM. */
 export function countedOn(
   group: GroupInfo,
   unheard: readonly number[],
@@ -79,7 +79,7 @@ export function removalOf(state: State, node: NodeInfo, view: NodesView, removed
   return { removeNode: { nodeId, name, registrationKey: record.registrationKey, removedAtMs } };
 }
 
-/** Some slot counts on this node and has no living copy elsewhere. */
+/** Whether some slot needs this node and has no living copy elsewhere. */
 function isAllThatIsLeft(state: State, nodeId: number, view: NodesView): boolean {
   return groupsOf(state).some(
     (group) => copiesLeft(group, view).length === 0 && countsOn(group, nodeId, view),

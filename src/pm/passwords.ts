@@ -23,7 +23,7 @@ export interface PasswordHashing {
 }
 
 export interface PasswordChange {
-  /** Undefined: only the older one is to go. */
+  /** The new password. Undefined: only drop the older one. */
   readonly password?: string;
   /** Makes the newest password the only valid one. */
   readonly dropOld: boolean;

@@ -1,5 +1,5 @@
 /**
- * talus.placement.v1.PlacementService over the manager: registration, and one long stream a node.
+ * talus.placement.v1.PlacementService over the manager: registration, and one long-lived stream per node.
  *
  * The first topology of a stream is whole, later ones are what has changed since the last. A stream's unsent bytes are bounded: while the
  * node has not taken the last message, a newer topology waits, alone, replacing the one that waited before; transfer orders are hints and

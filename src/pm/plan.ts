@@ -1,9 +1,9 @@
 /**
- * Which nodes shall hold a new table's slots. Pure: the same question gets the same answer.
+ * Which nodes shall hold a new table's slots. Pure and deterministic.
  *
- * Two members never share a machine where nodes name theirs; hosts and zones are shared only for want of others.
+ * Two members never share a machine where nodes name theirs; hosts and zones are shared only if there are too few.
  *
- * A set is picked member by member. What comes first outweighs all that follows:
+ * A set is picked member by member. The criteria, in order of priority:
  *   1. zones, then hosts: as few copies as possible share one;
  *   2. load: nodes with fewer replicas first, so that counts differ by at most one wherever 1 leaves a choice;
  *   3. shared sets: nodes that have shared fewer sets with the members, so that what a dead node led spreads over all others
@@ -20,7 +20,7 @@ import { balanceLeaders, type GroupLeadership } from './balance.js';
 /** Stands for the id of the new table, which has none yet. */
 const NEW_TABLE = -1;
 
-/** Where a node stands. */
+/** The machine that a node runs on. */
 export interface Place {
   /** Undefined: the node names none, and counts as alone on its machine. */
   readonly machine?: string;
@@ -48,7 +48,7 @@ export interface Candidate extends PlacementNode {
   readonly setsShared: Map<number, number>;
 }
 
-/** Sorted by id, which decides between equals. */
+/** The nodes as candidates, sorted by id: the order breaks ties. */
 export function candidatesOf(nodes: readonly PlacementNode[]): readonly Candidate[] {
   return [...nodes]
     .sort((a, b) => a.nodeId - b.nodeId)
@@ -128,7 +128,7 @@ function setsSharedWith(candidate: Candidate, members: readonly Candidate[]): nu
   return members.reduce((sum, member) => sum + (candidate.setsShared.get(member.nodeId) ?? 0), 0);
 }
 
-/** First places are balanced exactly (balance.ts); the places behind by counting. */
+/** Orders each set. The first members, which will lead, are spread by balance.ts; each later rank goes to the node that has had it least often. */
 function inCampaignOrder(
   sets: readonly (readonly number[])[],
   led: readonly GroupLeadership[],

@@ -5,7 +5,7 @@
  * are under way), copy-growth.ts (missing copies), slots/growth.ts (which slots to split or merge), moves/mover.ts (what operators have asked for).
  *
  * A planner decides on the state and on what the nodes report, and is asked again inside the commit, on the newest state. So a PM that dies leaves
- * nothing half done: the next one plans from how things stand. One change of each planner a round, so that none holds up the others.
+ * nothing half done: the next one plans from the present state. Each planner gets one change per round, so that none holds up the others.
  *
  * A planner whose invariant breaks is not asked again. It has changed nothing, and where nodes carry the manager, stopping the process would stop
  * one node after the other: each next manager plans from the same state.
@@ -29,7 +29,7 @@ export interface Planner {
   readonly isUrgent: boolean;
   /** The next change; undefined when nothing is to be done now. A PmError says why it can't be done yet. */
   next(state: State): Step | undefined;
-  /** Called while this PM doesn't lead: what the planner has seen until now says nothing about the time when it leads again. */
+  /** Called while this PM doesn't lead. The planner drops its observations: they would be stale when this PM leads again. */
   forget?(): void;
 }
 

@@ -1,8 +1,8 @@
 /**
  * A PM process: its folder and store around the server, and how it starts and stops.
  *
- * What the operator got wrong (a port in use, a folder that cannot be written, a bad option) rejects with an Error of one
- * line. Trouble that passes, such as etcd being away, is waited out.
+ * What the operator got wrong (a port in use, a folder that cannot be written, a bad option) rejects with an Error of one line. A temporary fault,
+ * such as an unreachable etcd, is waited out.
  */
 import { silentLog } from '../env.js';
 import { refuseLiveOwner } from '../folder-lock.js';
@@ -22,7 +22,7 @@ export async function startPm(config: PmConfig, notes: readonly string[] = []): 
   await renewCertificate(config, systemEnv(silentLog).wallMs());
   const security = securityOf(config);
   const { dataDir, host, port, logTo, logLevel } = config;
-  // Before anything is written.
+  // These checks run before the data folder is opened.
   await refuseLiveOwner(dataDir);
   requireSafeListen(security, host, 'the gRPC port of PM');
   await requireFreePort('the gRPC port', host, port);
@@ -39,7 +39,7 @@ export async function startPm(config: PmConfig, notes: readonly string[] = []): 
 
 /** Runs until SIGTERM or SIGINT; a second signal ends the wait for a graceful stop. `notes` on the configuration go into the log. */
 export async function runPm(config: PmConfig, notes: readonly string[] = []): Promise<void> {
-  // Before the start: a signal that comes in the middle of it must not leave a pid file.
+  // Listen for signals before starting: one that arrives during the start must not leave a pid file behind.
   const stopped = stopSignal();
   const pm = await startPm(config, notes);
   await stopped;

@@ -1,8 +1,8 @@
 /**
  * Whether a slot has a majority of its voters. Pure reads of what nodes report.
  *
- * PM only knows the desired members. The voters are in the group's log, and a group without a majority can't change them. So the newest
- * configuration counts that any copy reports: that of the copy that has applied most. Where none reports one, the desired members count.
+ * PM only knows the desired members. The voters are in the group's log, and a group without a majority can't change them. So PM uses the
+ * configuration that the leader reports, or else that of the copy with the highest applied index, or else the desired members.
  */
 import { desiredMembers, hasMember } from '../cluster/group-members.js';
 import type {
@@ -44,7 +44,7 @@ export interface Quorum {
 
 export function quorumOf(group: GroupInfo, view: CopiesView): Quorum {
   const { recovery } = group;
-  // Only the survivor counts without the members that were given up: to all others they are voters that are away.
+  // Only the survivor leaves given-up members out of its quorum: for all other copies they are voters that are down.
   const goesOnAlone = recovery !== undefined && canBeCountedOn(group, recovery.survivor.nodeId, view);
   const isThere = (member: GroupMember): boolean =>
     !isGivenUp(group, member) && canBeCountedOn(group, member.nodeId, view);
@@ -73,17 +73,17 @@ export function copiesOf(group: GroupInfo, view: CopiesView): readonly Copy[] {
   });
 }
 
-/** The copies that could go on alone: every write is in one of them, or lost. */
+/** The living, undamaged copies that the slot could be recovered from. A write that none of them has is lost. */
 export function copiesLeft(group: GroupInfo, view: CopiesView): readonly Copy[] {
   const { voters } = quorumOf(group, view);
-  // An empty learner was still to be filled when the others were lost. An empty voter counts: the group may never have had an entry.
+  // An empty learner had not caught up yet, and is left out. An empty voter counts: the group may never have had an entry.
   return copiesOf(group, view).filter(
     ({ member, report }) =>
       canBeCountedOn(group, member.nodeId, view) && (report.lastIndex > 0 || hasMember(voters, member)),
   );
 }
 
-/** The group has lost its majority, but not all of its copies. */
+/** Whether the group has lost its majority, but not all of its copies. */
 export function isRecoverable(group: GroupInfo, view: CopiesView): boolean {
   return !quorumOf(group, view).hasMajority && copiesLeft(group, view).length > 0;
 }
@@ -98,7 +98,7 @@ function canBeCountedOn({ groupId }: GroupInfo, nodeId: number, view: CopiesView
 }
 
 /**
- * Refuses to move, replace or remove copies while a slot has lost its majority: it could not follow, and its last copy may be on the very node
+ * Refuses to move, replace or remove copies while a slot has lost its majority: it could not change its members, and its last copy may be on the node
  * in question. A slot without any copy has nothing left to lose. `isMeant` picks the slots that matter.
  */
 export function refuseWithoutMajority(

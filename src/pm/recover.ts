@@ -1,8 +1,8 @@
 /**
- * `talus pm recover`: asks the nodes for their topologies and founds the cluster's metadata anew, in a folder (or an etcd prefix) that
- * holds none. Rejects with one sentence for the operator, and has then written nothing.
+ * `talus pm recover`: asks the nodes for their topologies and rebuilds the cluster's metadata from them, in a folder (or an etcd prefix) that holds
+ * none. Rejects with one sentence for the operator, and has then written nothing.
  *
- * Every node that is known must answer, or be given up by name: one that doesn't may be the only one that knows the newest table.
+ * Every node that is known must answer, or be named in `--without`: one that doesn't may be the only one that knows the newest table.
  */
 import { latestAtEachAddress } from '../cluster/addresses.js';
 import type { NodeInfo, Topology } from '../cluster/topology.js';
@@ -23,15 +23,15 @@ import { newestOf, recovered, withNewManager, withoutManager } from './recovery.
 import type { MetadataStore } from './store.js';
 
 export interface RecoverRequest {
-  /** `host:port` where nodes' peers reach them; one is enough, as it names the others. */
+  /** `host:port` of nodes' peer ports. One is enough: its topology names the others. */
   readonly fromNodes: readonly string[];
   /** Names or numbers of nodes that are lost for good. */
   readonly without: readonly string[];
 }
 
-/** Longer than an election takes. */
+/** How long the manager must be without a leader to count as lost: longer than an election takes. */
 const LEADERLESS_MS = 10_000;
-/** A leader without its majority gives up within so long. */
+/** A leader that has lost its majority steps down within this time. */
 const GIVES_UP_MS = 5000;
 const ASK_MANAGER_MS = 2000;
 const ASK_AGAIN_MS = 500;
@@ -44,7 +44,7 @@ export async function recover(config: PmConfig, desired: RecoverRequest): Promis
   try {
     const topology = await askNodes(desired, security, env);
     const founded = recovered(withoutManager(topology), newId(env), env.wallMs());
-    // Counts as applied, as the lost PM had done it: what operators have changed since stays.
+    // Record the configured password as applied, as the lost PM had: otherwise it would replace one that an operator has set since.
     const { defaultTablePassword: password } = config;
     const obeyed = password !== undefined && { obeyedPasswordHash: await hashPassword(password) };
     const state = { ...founded, cluster: { ...founded.cluster, ...obeyed } };
@@ -63,8 +63,8 @@ export async function recover(config: PmConfig, desired: RecoverRequest): Promis
 }
 
 /**
- * As `recover`, where the nodes carry the manager: one of those that answer begins it anew, alone, and gives it copies on the others. Resolves with
- * that node once it is asked.
+ * Like `recover`, for nodes that carry the manager: one remaining node starts a new manager's slot alone, which then gets copies on the others.
+ * Resolves as soon as that node has accepted the new topology.
  */
 export async function recoverInNodes(
   desired: RecoverRequest,
@@ -87,8 +87,8 @@ export async function recoverInNodes(
 }
 
 /**
- * Two managers would be two clusters: an election is waited out. So is a leader that has lost its majority and hasn't noticed yet, as right after the
- * other machines died.
+ * Throws if a manager still leads: a second one would split the cluster. It waits out an election, and also a leader that has lost its majority but
+ * not stepped down yet, as happens right after the other machines died.
  */
 async function refuseLeadingManager(
   addresses: readonly string[],
@@ -113,7 +113,7 @@ async function refuseLeadingManager(
   }
 }
 
-/** What only reads is answered without a leader, too, which it says. */
+/** A manager answers reads without a leader, too, but then reports the risk `no-pm`. */
 async function hasLeader(client: AdminClient): Promise<boolean> {
   const cluster = await client.getCluster().catch(() => undefined);
   return cluster?.risks?.some(({ kind }) => kind === 'no-pm') === false;

@@ -1,8 +1,8 @@
 /**
- * Lost metadata, founded anew from what the nodes keep of it: their topologies. Pure.
+ * Rebuilds lost metadata from what the nodes keep of it: their topologies. Pure.
  *
- * Changes that no node knows of are lost, and may have given out ids. So every counter goes on far beyond what is known, and so does the
- * epoch: a node that was away then takes the new topology for newer than any that it knows.
+ * Changes that no node knows of are lost, and may have given out ids. So every counter skips far ahead, and so does the epoch: the new topology is
+ * then newer than that of any node that was down.
  */
 
 import { DATABASES_MAX } from '../cluster/databases.js';
@@ -22,7 +22,7 @@ export function newestOf(topologies: readonly Topology[]): Topology {
   return topologies.reduce((newest, other) => (other.epoch > newest.epoch ? other : newest));
 }
 
-/** The topology for a manager elsewhere: replicas of one that lived in the nodes are destroyed, so that it can't go on beside this one. */
+/** The topology with the manager's table dropped. Nodes then destroy its replicas, so that the old manager can't run beside the new one. */
 export function withoutManager(topology: Topology): Topology {
   const { tables, droppedTableIds = [] } = topology;
   const gone = tables.filter(isManagerTable).map(({ tableId }) => tableId);
@@ -30,7 +30,7 @@ export function withoutManager(topology: Topology): Topology {
   return { ...topology, tables: userTables(tables), droppedTableIds: [...droppedTableIds, ...gone] };
 }
 
-/** The topology by which the node begins a new manager, alone. Its epoch is above any that a node knows. */
+/** The topology with a new manager's table whose only voter is this node. Its epoch is above any that a node knows. */
 export function withNewManager(topology: Topology, nodeId: number): Topology {
   const without = withoutManager(topology);
   const groupIds = topology.tables.flatMap(({ groups }) => groups.map(({ groupId }) => groupId));
@@ -84,7 +84,7 @@ export function recovered(topology: Topology, commitId: string, nowMs: number): 
   };
 }
 
-/** An incarnation that was given out is never given again. */
+/** Skips incarnations that the lost PM may have given out: none may be used twice. */
 function withLaterIncarnations(group: GroupInfo): GroupInfo {
   const nextIncarnation = Math.min((group.nextIncarnation ?? 1) + INCARNATIONS_SKIPPED, INCARNATION_MAX);
   return { ...group, members: desiredMembers(group), nextIncarnation };

@@ -1,5 +1,5 @@
 /**
- * How nodes register. PM recognizes a node by its key, and an older copy of its data folder by the number of the folder's starts.
+ * How nodes register. PM recognizes a node by its key, and an older copy of its data folder by its start number.
  */
 
 import { FIRST_LEVEL, SPLITS_LEVEL, USERS_LEVEL } from '../cluster/features.js';
@@ -23,8 +23,8 @@ export interface Registration {
 }
 
 /**
- * The record of the node that registers; undefined for a new one. Throws when it can't be that node. Metadata that was founded anew has no
- * keys: there a node is recognized by its number, and its first registration supplies the key.
+ * The record of the node that registers; undefined for a new one. Throws when it can't be that node. Recovered metadata (recovery.ts) has no keys:
+ * there a node is recognized by its id, and its first registration supplies the key.
  */
 export function knownNode(state: State, from: Omit<Registration, 'address'>): NodeRecord | undefined {
   const { clusterId } = state.cluster;

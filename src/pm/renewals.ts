@@ -1,5 +1,5 @@
 /**
- * Damaged members that can't go on are replaced: on the same node, under the next incarnation. Pure.
+ * Replaces damaged members: each gets a successor on the same node, with the next incarnation. Pure.
  *
  * This is done only where the group works without them: it has a leader on another node, and most of the other voters are on living nodes that
  * report nothing wrong with their own copies. Leaders check that once more before they change anything. Any other group is left as it is:
@@ -13,7 +13,7 @@ import type { Planner, Step } from './planning.js';
 
 /** What the nodes report. */
 export interface RenewalView {
-  /** Nodes with a member that can't go on. */
+  /** Nodes that report a damaged member. */
   readonly damagedNodeIds: readonly number[];
   isAlive(nodeId: number): boolean;
   leaderOf(groupId: number): LeaderView | undefined;
@@ -34,7 +34,7 @@ export function renewals(view: RenewalView): Planner {
   };
 }
 
-/** The change for the first table that has such members of the node. */
+/** The step that replaces the node's damaged members in the first table where that is safe. */
 function renewalOf(state: State, nodeId: number, view: RenewalView): Step | undefined {
   for (const table of state.tables) {
     let renewed = 0;

@@ -1,9 +1,9 @@
 /**
- * A node that stays away for `replace-after-seconds` is taken for lost: its replicas are put on others, as `talus node replace` does
- * (node-removal.ts). Its entry stays, and a node that comes back after all is given work like any other.
+ * A node that stays down for `replace-after-seconds` counts as lost: its replicas are put on others, as `talus node replace` does (node-removal.ts).
+ * Its record stays, so if it does come back it can take replicas again.
  *
- * One node at a time, and none while several are down: that looks like a network that is cut, or a site without power, and moving all data
- * about would make it worse. The time counts from when this PM first missed the node as the leader, so a new leader waits the whole time again.
+ * One node at a time, and none while several are down: that looks like a network partition, or a site without power, and moving all data about would
+ * make it worse. The time counts from when this PM, while leading, first saw the node down, so a new leading PM waits the whole time again.
  */
 import type { Env } from '../env.js';
 import { groupsOf, type State } from './model.js';
@@ -19,7 +19,7 @@ export class Repairs implements Planner {
 
   constructor(
     private readonly env: Pick<Env, 'monotonicMs'>,
-    /** 0: never. */
+    /** How long a node must be down. 0: never replace it. */
     private readonly afterMs: number,
     private readonly view: NodesView,
   ) {}
@@ -37,7 +37,7 @@ export class Repairs implements Planner {
     this.awaySinceMs.clear();
   }
 
-  /** The only one that is away, once it has been for long enough. */
+  /** The node to replace: the only one with replicas that is down, once it has been down for `afterMs` or has a successor. */
   private lostNode(state: State): number | undefined {
     const nowMs = this.env.monotonicMs();
     const held = replicasByNode(groupsOf(state));
@@ -52,7 +52,7 @@ export class Repairs implements Planner {
     return isDue || this.hasSuccessor(state, lost) ? lost : undefined;
   }
 
-  /** A living node has the same name and address: the process was started again without its disk, so waiting brings nothing back. */
+  /** Whether a living node has the same name and address. The process was then restarted without its data, so waiting is useless. */
   private hasSuccessor({ nodes }: State, nodeId: number): boolean {
     const { name, host, peerPort } = nodes.find((node) => node.nodeId === nodeId)!;
     return nodes.some(

@@ -1,12 +1,11 @@
 /**
- * Which nodes shall hold a table's slots when each slot gets more replicas, or fewer. Pure: the same question gets the same
- * answer.
+ * Which nodes shall hold a table's slots when each slot gets more replicas, or fewer. Pure and deterministic.
  *
- * A set only gains or only loses members. New ones are chosen as for a new table (plan.ts): by zones, hosts, load and shared sets, and never on
- * the machine of another member. Those that go are chosen the other way round: dead nodes first, then those that have no vote yet (so that taking
- * back a change undoes it and moves nothing), then those that share a zone or a host, then the fullest.
- * Choosing slot by slot can leave some nodes fuller than need be. So in the end choices are exchanged where that evens the load and puts no more
- * copies of a slot into one zone or host. Each exchange makes the sum of the squared loads smaller, so there is an end to them.
+ * A set only gains or only loses members. New ones are chosen as for a new table (plan.ts): by zones, hosts, load and shared sets, and never on the
+ * machine of another member. Those that go are chosen the other way round: dead nodes first, then those that have no vote yet (so that taking back a
+ * change undoes it and moves nothing), then those that share a zone or a host, then the fullest. Choosing slot by slot can leave some nodes fuller
+ * than need be. So in the end choices are exchanged where that evens the load and puts no more copies of a slot into one zone or host. Each exchange
+ * makes the sum of the squared loads smaller, so planning terminates.
  */
 import { invariant } from '../assert.js';
 import { type Candidate, candidatesOf, isBetter, isOnMachineOf, type PlacementNode } from './plan.js';
@@ -77,7 +76,7 @@ function add(members: Candidate[], choice: readonly Candidate[]): void {
   join(best, members);
 }
 
-/** Removes one member: one that the first reason fits, or else the second. */
+/** Removes the worst-placed member among those that the first matching reason picks, or among all if no reason matches. */
 function drop(members: Candidate[], reasons: readonly ((nodeId: number) => boolean)[]): void {
   const firsts = reasons.map((fits) => members.filter(({ nodeId }) => fits(nodeId)));
   const choice = firsts.find((some) => some.length > 0) ?? members;
@@ -86,7 +85,7 @@ function drop(members: Candidate[], reasons: readonly ((nodeId: number) => boole
   members.splice(members.indexOf(worst), 1);
 }
 
-/** One choice taken back for another. */
+/** Replaces one chosen member of a slot by another node. */
 interface Exchange {
   readonly draft: Draft;
   readonly out: Candidate;
@@ -94,8 +93,8 @@ interface Exchange {
 }
 
 /**
- * Exchanges choices along one way that makes the load more even; false when there is none. The way may lead over other nodes: A gives
- * a slot to B, and B another one to C.
+ * Makes the exchanges along one path that evens the load; returns false if there is none. The path may lead over other nodes: A gives a slot to B,
+ * and B another one to C.
  */
 function evenOut(candidates: readonly Candidate[], drafts: readonly Draft[]): boolean {
   const exchanges = exchangesOf(drafts);
@@ -131,7 +130,7 @@ function exchangesOf(drafts: readonly Draft[]): ReadonlyMap<Candidate, ReadonlyM
   return found;
 }
 
-/** The shortest way to a node that holds at least two copies fewer; no slot is changed twice on the way. */
+/** The shortest path to a node that holds at least two copies fewer; no slot is changed twice along it. */
 function shortestWay(
   exchanges: ReadonlyMap<Candidate, ReadonlyMap<Candidate, Exchange>>,
   source: Candidate,
@@ -151,7 +150,7 @@ function shortestWay(
   return undefined;
 }
 
-/** How closely the node shares a place with the others: a shared machine is forbidden, a shared zone weighs more than all hosts. */
+/** A penalty for putting the node beside these members: a shared machine is forbidden, and a shared zone weighs more than all shared hosts. */
 function crowding(candidate: Candidate, others: readonly Candidate[]): number {
   if (isOnMachineOf(candidate, others)) return Number.POSITIVE_INFINITY;
   const zones = others.filter(({ zone }) => zone === candidate.zone).length;

@@ -11,7 +11,7 @@ import { DEFAULT_TABLE_NAME, type State, tableNamed } from './model.js';
 import { type CopiesView, copiesLeft, quorumOf } from './quorum.js';
 
 export interface Risk {
-  /** For programs; more may come. */
+  /** A machine-readable code. Later versions may add kinds. */
   readonly kind:
     | 'no-pm'
     | 'other-cluster'
@@ -39,7 +39,7 @@ interface Trouble {
   readonly left: number;
   readonly copies: number;
   readonly missing: readonly MissingCopy[];
-  /** Without a majority: some copy could go on alone. */
+  /** Whether the slot has no majority, but a copy that it can be recovered from. */
   readonly isRecoverable: boolean;
 }
 
@@ -89,10 +89,10 @@ function waitingForMachines({ tables, nodes }: State, view: Pick<CopiesView, 'is
 }
 
 const DAY_MS = 86_400_000;
-/** Certificates that Talus renews by itself have a third of their time left then, or more. */
+/** A certificate is a risk from this many days before it expires. Talus renews its own certificates earlier than that. */
 const CERTIFICATE_DAYS = 30;
 
-/** Nodes whose certificates end soon: from then on they reach nobody. */
+/** A risk for each node whose certificate expires soon: other processes refuse its connections from then on. */
 export function endingCertificates(
   { nodes }: Pick<State, 'nodes'>,
   view: { certificateEndsMs(nodeId: number): number | undefined },
@@ -107,7 +107,7 @@ export function endingCertificates(
   });
 }
 
-/** Before there is a table no command can be served. */
+/** The risk that table default doesn't exist yet: no command can be served until it does. */
 export function waitingForNodes(
   state: State,
   view: Pick<CopiesView, 'isAlive'>,
@@ -135,7 +135,7 @@ function risksOfTable(state: State, table: TableInfo, view: CopiesView): readonl
   });
 }
 
-/** Without a leader the members that the slot has are counted, not the desired ones. */
+/** Undefined for a healthy slot. For one without leader and majority it counts the actual voters, not the desired members. */
 function troubleOf(table: TableInfo, group: GroupInfo, view: CopiesView): Trouble | undefined {
   const { voters, living, hasMajority } = quorumOf(group, view);
   const isLed = view.leaderOf(group.groupId) !== undefined;

@@ -1,9 +1,9 @@
 /**
  * Keeps a PM whose metadata is new from making a second cluster beside one that is there.
  *
- * Embedded metadata belongs to one PM. So a PM that lost its folder, or was started beside another one, founds a second cluster by mistake, and
- * nodes that joined it would be missing in the first. It can see the first one in two ways: nodes of that cluster connect here, and a new node
- * names all PMs that it knows. While this PM has no nodes of its own, it gives way and takes none.
+ * Embedded metadata belongs to one PM. So a PM that lost its folder, or was started beside another one, founds a second cluster by mistake, and nodes
+ * that joined it would be missing in the first. It can see the first one in two ways: nodes of that cluster connect here, and a new node names all
+ * PMs that it knows. While this PM has no nodes of its own, it then refuses to register any.
  */
 import type { Env } from '../env.js';
 import type { AdminCluster } from '../rpc/admin-wire.js';
@@ -62,7 +62,7 @@ export class Rivals {
     if (notice !== undefined) throw new PmError('FAILED_PRECONDITION', `this PM takes no nodes: ${notice}`);
   }
 
-  /** Whether this PM gives way: it has no nodes, and the other cluster has some. Of two new clusters the one with the smaller id goes on. */
+  /** Whether this PM must refuse nodes: it has none, and the other cluster has some. If both are empty, the smaller cluster id wins. */
   private givesWayTo({ clusterId, nodes }: AdminCluster): boolean {
     const own = this.parts.state();
     if (clusterId === own.cluster.clusterId || own.nodes.length > 0) return false;

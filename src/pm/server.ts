@@ -75,7 +75,7 @@ export interface Pm {
 
 const PLACEMENT_SERVICE = 'talus.placement.v1.PlacementService';
 const STOP_TIMEOUT_MS = 2000;
-/** Shorter than the time that a new node allows its registration, which waits for the answer. */
+/** Shorter than a new node's timeout for its registration, which waits for this answer. */
 const ASK_PM_TIMEOUT_MS = 1500;
 const SERVER_OPTIONS = {
   'grpc.max_receive_message_length': MESSAGE_BYTES_MAX,
@@ -84,7 +84,7 @@ const SERVER_OPTIONS = {
   'grpc.keepalive_timeout_ms': 3000,
 };
 
-/** Rejects with an Error of one line when a port cannot be had. The store is closed by Pm.close, also when this rejects. */
+/** Rejects with a one-line Error when a port can't be opened; the caller must then close the store. Otherwise `Pm.close` closes it. */
 export async function startPmServer(config: ServerSettings, parts: PmParts): Promise<Pm> {
   const { security } = parts;
   const server = new Server(SERVER_OPTIONS);
@@ -259,7 +259,7 @@ async function stop(
   await parts.store.close();
 }
 
-/** Lets running calls end, and cuts those that take longer than `STOP_TIMEOUT_MS`. */
+/** Lets running calls end, and aborts those that take longer than `STOP_TIMEOUT_MS`. */
 function shutDown(server: Server, env: Env): Promise<void> {
   return new Promise((resolve) => {
     const timer = env.after(STOP_TIMEOUT_MS, () => server.forceShutdown());

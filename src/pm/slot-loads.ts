@@ -1,16 +1,16 @@
 /**
- * How many commands a second each slot runs, over some minutes: what comes and goes within one should move no data. Pure.
+ * Each slot's commands a second, as an exponential moving average over some minutes: a short burst should move no data. Pure.
  */
 import type { Activity } from '../cluster/activity.js';
 
-/** Commands that were reported this long ago count a third. */
+/** Time constant of the average: commands that were reported this long ago count about a third. */
 const MEMORY_MS = 300_000;
 /** A slot with fewer commands a second is forgotten: it may be gone. */
 const FORGOTTEN = 0.001;
 const SWEEP_MS = 60_000;
 
 interface Load {
-  /** Commands, the older ones counting less. */
+  /** Number of commands, decayed up to `atMs`. */
   sum: number;
   atMs: number;
 }
@@ -38,7 +38,7 @@ export class SlotLoads {
     return this.held === undefined ? this.now(groupId, nowMs) : (this.held.get(groupId) ?? 0);
   }
 
-  /** Freezes what `of` answers: a plan that followed the load while it is carried out would have no end. */
+  /** Freezes the loads that `of` returns until `release`: a rebalance that followed changing loads would never finish. */
   hold(nowMs: number): void {
     this.held ??= new Map([...this.loads.keys()].map((groupId) => [groupId, this.now(groupId, nowMs)]));
   }

@@ -7,7 +7,7 @@ import type { NewestMetadata } from './newest-metadata.js';
 import { type CopiesView, quorumOf } from './quorum.js';
 import { slotNamed } from './slot-named.js';
 
-/** A leader that has lost its majority gives up within this time. One that still leads then has a majority that PM can't see. */
+/** A leader that has lost its majority steps down within this time. One that still leads then has a majority that PM can't see. */
 const GIVES_UP_MS = 10_000;
 const POLL_MS = 100;
 
@@ -19,7 +19,7 @@ export class SlotRecovery {
     private readonly metadata: Pick<NewestMetadata, 'check'>,
   ) {}
 
-  /** With `dryRun` it only answers what would be done, and what may be lost. */
+  /** With `dryRun` it only returns what would be done, and what may be lost. */
   async recover(table: string, slot: number, dryRun: boolean): Promise<Recovered> {
     // Until all nodes have reported, the best copy isn't known.
     await this.metadata.check();

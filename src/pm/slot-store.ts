@@ -6,8 +6,7 @@
  * manager decided. It writes its address under the leader's key, and the record's revision fences all of its writes. A manager whose node was
  * deposed can write no more: the slot refuses it, and a newer leader's key refuses what was under way.
  *
- * Transactions run one after another. After an unknown outcome a read tells what happened: it waits until the slot has decided about everything
- * before it.
+ * Transactions run one after another. After an unknown outcome a read shows what happened: it waits until all earlier proposals are applied or lost.
  *
  * A manager without a replica here never leads; it knows the address of the one that does.
  */
@@ -40,12 +39,12 @@ import {
 } from './store.js';
 import { WatchList } from './watch-list.js';
 
-/** Interval for what no event reports: that another node leads, and that an attempt to be elected failed. */
+/** Polling interval for what raises no event: that another node leads, and that an attempt to be elected failed. */
 const LOOK_MS = 250;
 const RESIGN_MS = 500;
 
 export class SlotStore implements MetadataStore {
-  /** The metadata of the replica here. It only moves forward: a replica that is made anew is ignored until it has caught up. */
+  /** The metadata of the replica here. It only moves forward: a new replica is ignored until it has caught up. */
   private readonly map = new RevisionedMap();
   private readonly watches: WatchList;
   private tail: Promise<unknown> = Promise.resolve();
@@ -53,7 +52,7 @@ export class SlotStore implements MetadataStore {
   private timer: Timer | undefined;
   private isClosed = false;
   private groupId: number | undefined;
-  /** Watchers still have the records of a slot that was lost. */
+  /** True after the slot was replaced by a new one, until watchers have been sent a snapshot of that. */
   private isRenewed = false;
 
   constructor(
@@ -140,7 +139,7 @@ export class SlotStore implements MetadataStore {
     if (rows !== undefined && revision > this.map.revision) this.follow(rows, revision);
   }
 
-  /** Forgets the records of the slot before. Revisions of the next one are above its revisions. */
+  /** Switches to another group and forgets the records of the earlier one. The new group's revisions are higher than the old one's. */
   private begin(groupId: number | undefined): void {
     this.isRenewed = this.groupId !== undefined;
     this.groupId = groupId;

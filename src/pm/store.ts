@@ -1,13 +1,12 @@
 /**
- * Where PM keeps what must not be lost: a small revisioned map, after etcd's model. The fifth seam: etcd for real,
- * one database for a laptop (embedded-store.ts), a shared map in the simulator. One contract test examines them all.
+ * Where PM keeps what must not be lost: a small revisioned map, after etcd's model. The fifth seam: etcd for real, one database for a laptop
+ * (embedded-store.ts), a shared map in the simulator. One contract test covers them all.
  *
- * Promises that PM leans on:
+ * Guarantees that PM relies on:
  *   - The revision grows with every committed transaction; a record bears the revision of its last change.
  *   - A transaction is atomic and durable when it answers `committed`, and has done nothing when it answers `conflict`.
  *   - A StoreError leaves the outcome of a transaction unknown; nothing here retries one.
- *   - A watch reports every change in order. When it cannot (a lost connection, compacted history) it begins anew with
- *     the whole: `onSnapshot`.
+ *   - A watch reports every change in order. When it cannot (a lost connection, compacted history) it restarts with a full snapshot: `onSnapshot`.
  *   - At most one candidate holds the leader's key; its record's revision fences every write of the one elected.
  */
 export interface StoreRecord {
@@ -58,7 +57,7 @@ export interface CampaignHandlers {
   onElected(fence: StoreCompare): void;
   /** This PM may lead no more. The campaign goes on by itself. */
   onLost(why: string): void;
-  /** Another leader is known: `candidate` is what it campaigned with, this PM included. Undefined: no PM leads. */
+  /** Called when the leader changes. `candidate` is the value that it campaigned with, and may be this PM's. Undefined: no PM leads. */
   onLeader(candidate: string | undefined): void;
 }
 
@@ -68,7 +67,7 @@ export interface Campaign {
 }
 
 export interface MetadataStore {
-  /** Why it can't be used now, for operators: its name, its place and what is wrong. undefined: as far as is known, it can. */
+  /** Why the store can't be used now, as a text for operators. Undefined if no fault is known. */
   readonly trouble: string | undefined;
   get(key: string): Promise<StoreRecord | undefined>;
   list(prefix: string): Promise<StoreView>;
@@ -89,7 +88,7 @@ export class StoreError extends Error {
 
   constructor(
     message: string,
-    /** The store has refused, for a reason that it gives: trying again won't help, and only a lost earlier attempt may have happened. */
+    /** True if the store refused the write with a reason: retrying won't help, and only an earlier attempt whose answer was lost may have happened. */
     readonly isRefusal = false,
   ) {
     super(message);

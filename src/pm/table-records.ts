@@ -1,5 +1,5 @@
 /**
- * A table in the metadata. Its groups stand in its own record while they are few, as the first release wrote them:
+ * How a table is stored in the metadata. Its groups are in its own record while they are few, as the first release wrote them:
  *
  *   meta/tables/<id>          the table, `groups` as rows (group-row.ts)
  *
@@ -78,7 +78,7 @@ const decodeOwn = once((value): TableInfo => {
 
 const decodePart = once((value) => (JSON.parse(value) as readonly GroupRow[]).map(decodeGroupRow));
 
-/** Every PM reads all records again after each change, and most are the same objects as before: these are not decoded again. */
+/** Caches `decode` by record object: every PM decodes all records after each change, and most are the same objects as before. */
 function once<T>(decode: (value: string) => T): (record: StoreRecord) => T {
   const decoded = new WeakMap<StoreRecord, T>();
   return (record) => {

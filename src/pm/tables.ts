@@ -147,7 +147,7 @@ export function resizeOf(
   if (!table) throw new PmError('NOT_FOUND', `there is no table ${JSON.stringify(name)}`);
   const nodes = state.nodes.map((node) => ({ ...node, alive: takesCopies(node, nodeRegistry) }));
   const machines = placesOf(nodes.filter(({ alive }) => alive));
-  // Copies that a slot has stay, also while their nodes are away.
+  // Existing copies are kept even if their nodes are down.
   const replicas = Math.max(copiesFor(wanted, machines), Math.min(wanted, table.replicas));
   const { replicasWanted: _before, ...rest } = table;
   const after = { ...rest, ...withCopies(wanted, replicas) };

@@ -76,7 +76,7 @@ export function checkNode(node: Omit<NodeInfo, 'nodeId'>, registrationKey: strin
   if (node.host === '' || node.host.length > 253)
     throw invalid('address.host', node.host, 'a host name or an IP address');
   for (const field of ['peerPort', 'respPort', 'clusterPort', 'httpPort'] as const) {
-    // A listener that is switched off says 0; peers must always find the node.
+    // A listener that is switched off has port 0. The peer port can't be switched off.
     const least = field === 'peerPort' ? 1 : 0;
     if (!isWithin(node[field], least, 65535))
       throw invalid(`address.${field}`, node[field], `a port, ${least} to 65535`);

@@ -145,7 +145,7 @@ function replicaViews(group: GroupInfo, nodeRegistry: NodeRegistry): readonly Ad
   });
 }
 
-/** How many slots count on each node. Each slot is looked at once. */
+/** For each node, how many slots may still need it (`countedOn`), in one pass over the slots. */
 function countsByNode(state: State, nodeRegistry: NodeRegistry): ReadonlyMap<number, number> {
   const counts = new Map<number, number>();
   const nodeIds = state.nodes.map(({ nodeId }) => nodeId);

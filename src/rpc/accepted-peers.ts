@@ -1,9 +1,9 @@
 /**
  * The connections that peers have dialled to this node: the four streams of each, tied together by the connection id in their Hello.
  *
- * Invariants: one live connection a peer, a newer one replaces the older, and an older one is refused; the streams of
- * a connection end together; nothing is handed on from a connection that has ended or was replaced. The last connection of a
- * peer is remembered after its end, so that a stream of it that was late on the way can't revive a part of it.
+ * Invariants: one live connection per peer, a newer one replaces the older, and an older one is refused; the streams of a connection end together;
+ * nothing is handed on from a connection that has ended or was replaced. The last connection of a peer is remembered after its end, so that a stream
+ * that arrives late can't revive it.
  */
 import { type ServerDuplexStream, status } from '@grpc/grpc-js';
 import type { Env } from '../env.js';
@@ -178,7 +178,7 @@ class AcceptedConnection {
   private lane(lane: AnswerLane, sink: PeerCall): LaneWriter {
     const { limits, figures } = this.options;
     const { messageBytesMax, unsentBytesMax } = limits;
-    // Answers come in groups, from one callback of the disk or of a turn of the slots.
+    // Answers come in bursts, from one disk callback or one turn of the slots: a microtask is enough to batch them.
     const gather = queueMicrotask;
     return new LaneWriter({
       gather,
@@ -213,7 +213,7 @@ function isSame(one: ConnectionId, other: ConnectionId): boolean {
   return one.boot === other.boot && one.sequence === other.sequence;
 }
 
-/** Whether a connection is older. Those of different processes can't be compared: there the later one is the newer. */
+/** Whether `one` is older than `other`. False for connections of different processes: there the one that arrives later wins. */
 function isOlder(one: ConnectionId, other: ConnectionId): boolean {
   return one.boot === other.boot && one.sequence < other.sequence;
 }

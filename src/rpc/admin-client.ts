@@ -1,6 +1,6 @@
 /**
- * A client of the admin API for the command line and tests. Several PMs may be named; one that can't
- * be connected to is passed over. A call that may have reached a PM is never repeated by itself.
+ * A client of the admin API for the command line and tests. Several PMs may be named; one that can't be connected to is skipped. A call that may have
+ * reached a PM is never repeated by itself.
  */
 
 import { status as grpcStatus, type ServiceDefinition } from '@grpc/grpc-js';
@@ -213,7 +213,7 @@ function isConnectFailure(error: unknown): boolean {
   return isUnavailable && CONNECT_FAILURE.test(callFailure(error));
 }
 
-/** What to say when a server listens there and the connection fails all the same. */
+/** Advice for a connection failure that looks like a TLS mismatch; undefined for other failures. */
 function tlsTrouble(failure: string): string | undefined {
   const files = '--tls-cert-file, --tls-key-file and --tls-ca-file';
   if (/wrong version number/.test(failure)) return `speaks without TLS: leave out ${files}`;

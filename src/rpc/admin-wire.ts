@@ -24,7 +24,7 @@ export interface AdminNode {
   readonly pid: number;
   readonly alive: boolean;
   readonly leaders: number;
-  /** Slots that count on the node. Missing: PM is of an earlier version. */
+  /** How many slots may still need the node. Missing: PM is of an earlier version. */
   readonly slots?: number;
   readonly draining?: boolean;
   readonly version?: string;
@@ -60,7 +60,7 @@ export interface AdminSlot {
   readonly learnerNodeIds: readonly number[];
   readonly joint: boolean;
   readonly asWished: boolean;
-  /** Why the slot isn't split though it takes all of its leader's time; missing or empty: it doesn't. */
+  /** Why the slot isn't split though it is overloaded; missing or empty if that doesn't apply. */
   readonly full?: string;
   /** Missing: PM is of an earlier version. */
   readonly missingNodeIds?: readonly number[];
@@ -192,7 +192,7 @@ export interface AdminOperation {
   readonly text: string;
   readonly copies: number;
   readonly copiesLeft: number;
-  /** Bytes of all these copies together. Here and below, missing: PM is of an earlier version. */
+  /** Keys and bytes of all these copies together. These four fields are missing if PM is of an earlier version. */
   readonly keys?: number;
   readonly keysLeft?: number;
   readonly bytes?: number;
@@ -211,9 +211,9 @@ export interface AdminMove {
 export interface SplitSlotRequest {
   readonly table: string;
   readonly slot: number;
-  /** 0: the middle. */
+  /** The hash slot to split at. 0: the middle. */
   readonly at: number;
-  /** The same in a table by range. Empty: where the slot's leader finds it best. */
+  /** The key to split at, in a table by range. Empty: the one that the slot's leader suggests. */
   readonly atKey: Buffer;
 }
 
@@ -258,7 +258,7 @@ export interface AdminNodeActivity {
   readonly nodeId: number;
   readonly name: string;
   readonly commandsPerSecond: number;
-  /** Share of its time, and of one core, in thousandths. */
+  /** Busy time of the event loop, and processor time (of one core), in thousandths. */
   readonly busyPerMille: number;
   readonly cpuPerMille: number;
   readonly memoryBytes: number;

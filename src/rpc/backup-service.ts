@@ -7,13 +7,13 @@ import type { Security } from './credentials.js';
 import { callFailure, GrpcClient } from './grpc-client.js';
 import { loadProto, serviceDefinition } from './proto.js';
 
-/** A part of a slot's state. The first one has the meta. */
+/** A part of a slot's state. The first one has `meta`. */
 export interface StatePart {
   readonly meta?: Buffer;
   readonly rows?: Buffer;
 }
 
-/** A part of a slot's log. The first one has the numbers. */
+/** A part of a slot's log. The first one has `lastIndex` and the two times. */
 export interface LogPart {
   readonly lastIndex?: number;
   readonly throughMs?: number;
@@ -26,7 +26,7 @@ export class NotReadable extends Error {
   override readonly name = 'NotReadable';
 
   constructor(
-    /** `elsewhere`: another node leads it, or this one can't be reached. `gone`: the log begins later by now. */
+    /** `elsewhere`: another node leads the slot, or this one can't be reached. `gone`: the log no longer has the requested entries. */
     readonly why: 'elsewhere' | 'gone',
     message: string,
   ) {

@@ -10,7 +10,7 @@ export class KnownBoots {
   private readonly newest = new Map<NodeId, Boot>();
   private removed: ReadonlySet<NodeId> = new Set();
 
-  /** Why the peer is refused; undefined: it isn't, and its start is remembered. A peer that names no start is of an earlier version. */
+  /** Why the peer is refused. Undefined if it is accepted, and its start is then remembered. A peer of an earlier version names no start. */
   refusalOf(nodeId: NodeId, boot: Boot | undefined): string | undefined {
     if (this.removed.has(nodeId)) return `node ${nodeId} was removed from the cluster`;
     const seen = this.newest.get(nodeId);

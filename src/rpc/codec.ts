@@ -30,7 +30,7 @@ export interface EntriesCodec {
 
 export interface RaftCodec {
   encodeFrames(frames: readonly GroupMessage[]): Buffer;
-  /** Called when all followers have been sent everything: runs that are not needed again would only grow old in memory. */
+  /** Empties the cache of encoded runs. Called when all followers have been sent everything, so that no run outlives its use. */
   forgetRuns(): void;
   decodeFrames(bytes: Buffer): GroupMessage[];
 }
@@ -201,9 +201,9 @@ function readAppend(reader: ByteReader, entriesCodec: EntriesCodec) {
 }
 
 /**
- * A run as memory that its entries may keep. Entries stay in the log's memory long after the message that brought them, and one
- * message brings the runs of many groups: a run that fills less than half of its allocation is copied (one memcpy a run,
- * not one allocation an entry). So an entry pins its own run and as much again, or a page of Node's pool (8 KiB).
+ * Returns the run in memory that its decoded entries may alias. Entries stay in the log's memory long after the message that brought them, and one
+ * message brings the runs of many groups: a run that fills less than half of its allocation is copied (one memcpy per run, not one allocation per
+ * entry). So an entry pins its own run and as much again, or a page of Node's pool (8 KiB).
  */
 function ownedRun(run: Buffer): Buffer {
   return run.length * 2 >= run.buffer.byteLength ? run : Buffer.from(run);
@@ -236,7 +236,7 @@ function readMark(reader: ByteReader): SnapshotMark {
 
 function readMembers(reader: ByteReader): MemberId[] {
   const count = reader.varint();
-  // Each member takes at least a byte, so a larger count is false. It is checked before memory is taken for it.
+  // Each member takes at least a byte, so a larger count is malformed. Check that before allocating.
   if (count > reader.remaining) throw new FormatError(`${count} members in ${reader.remaining} bytes`);
   return Array.from({ length: count }, () => reader.varint());
 }
@@ -272,9 +272,9 @@ interface Run {
 }
 
 /**
- * Runs by identity: entries are immutable and the log hands out the same objects to each follower's message, so equal ends and an
- * equal count mean an equal run. Emptied as a whole when it is full: a map that loses its oldest one by one is searched for its
- * oldest through all that it has lost. A run of more than half the bound is not kept.
+ * Caches encoded runs by the identity of their entries: entries are immutable and the log hands out the same objects to each follower's message, so
+ * equal ends and an equal count mean an equal run. A full cache is emptied as a whole: evicting one by one is slow, because finding a Map's first key
+ * scans the holes of deleted ones. A run of more than half the bound is not kept.
  */
 class RunCache {
   private readonly entriesCodec: EntriesCodec;

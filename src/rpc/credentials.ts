@@ -43,7 +43,7 @@ export interface Security {
   readonly certificateEndsMs: number | undefined;
   /** True when unknown callers are kept out: by a token, or mutual TLS. */
   readonly guarded: boolean;
-  /** A fresh Metadata that bears the token, if there is one. */
+  /** New gRPC metadata with the token, if there is one. */
   callMetadata(): Metadata;
   /** Whether a call with this metadata has a valid token, if one is needed. Takes the same time for every wrong token. */
   admits(metadata: Metadata): boolean;

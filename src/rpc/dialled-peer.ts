@@ -1,9 +1,9 @@
 /**
  * This node's connection to one peer: dialled, kept, and dialled again with bounded back-off.
  *
- * One connection is two channels (control, bulk) and four streams (Control, BinlogSync, Forward, Snapshot) that stand and
- * fall together: it is up when the peer has said its Hello on all four, and down as soon as one of them ends. A new attempt has new
- * channels, so that grpc-js' own back-off and whatever an old socket still holds play no part in it.
+ * One connection is two channels (control, bulk) and four streams (Control, BinlogSync, Forward, Snapshot) that open and close together: it is up
+ * when the peer has sent its Hello on all four, and down as soon as one of them ends. A new attempt has new channels, so that grpc-js' own back-off
+ * and whatever an old socket still holds play no part in it.
  *
  * Invariants: `onUp` and `onDown` alternate; after a break no frame of that connection is handed on, and none is sent;
  * `onDown` never runs inside `send`.
@@ -157,7 +157,7 @@ class Connection {
   send(lane: DialledLane, message: Buffer): boolean {
     if (this.state !== 'up') return false;
     if (this.lanes[lane].send(message)) return true;
-    // Messages on the control lane are never dropped from a standing connection: a peer that takes no votes is useless.
+    // Messages on the control lane are never dropped from a live connection: if the lane is full, the connection is ended.
     // The lane takes nothing more from here on, so that no later message follows the gap.
     if (lane === 'control') {
       this.lanes.control.close();
@@ -170,7 +170,7 @@ class Connection {
     return this.lanes[lane].unsentBytes;
   }
 
-  /** Ends the connection without calling handlers. Answers whether it was up. */
+  /** Ends the connection without calling handlers. Returns whether it was up. */
   end(): boolean {
     const wasUp = this.state === 'up';
     if (this.state === 'ended') return false;
@@ -221,7 +221,7 @@ class Connection {
   private lane(lane: DialledLane, sink: PeerStream): LaneWriter {
     const { env, limits, figures } = this.options;
     const { messageBytesMax, unsentBytesMax } = limits;
-    // Requests of many clients come one by one in a turn of the event loop. What slots send has been gathered already.
+    // Clients' requests come one by one, so they are batched over a turn of the event loop. What slots send is batched already.
     const gather = lane === 'request' ? (run: () => void) => env.defer(run) : queueMicrotask;
     return new LaneWriter({ gather, sink, messageBytesMax, unsentBytesMax: unsentBytesMax[lane], figures });
   }

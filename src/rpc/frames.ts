@@ -76,7 +76,7 @@ function skipField(cursor: Cursor, tag: number): void {
   }
 }
 
-/** Protobuf's varints may be ten bytes long; what goes beyond 2^53 is no length and no value that is stored. */
+/** Protobuf's varints may be ten bytes long. Values above 2^53 lose precision, which is harmless: they are no valid lengths, and are not kept. */
 function readVarint(cursor: Cursor): number {
   let value = 0;
   let scale = 1;

@@ -25,7 +25,7 @@ const CHANNEL_OPTIONS = {
   'grpc.enable_http_proxy': 0,
 };
 
-/** What a caller shows. */
+/** The credentials that a caller presents. */
 export type CallerSecurity = Pick<Security, 'channelCredentials' | 'callMetadata'>;
 
 export class GrpcClient {

@@ -1,12 +1,12 @@
 /**
  * Listens for a gRPC server with a TCP listener of our own instead of grpc-js' `bindAsync`.
  *
- * It adds two things to `bindAsync`: an error that says in one line what the system said, and a close that ends. Its
- * forced shutdown closes each HTTP/2 session politely first, and Node then waits for the other side's FIN, which a silent peer
- * never sends; here the sockets are known, and are destroyed.
+ * It adds two things to `bindAsync`: a one-line error with the system's reason, and a close that always finishes. The forced shutdown of grpc-js
+ * closes each HTTP/2 session gracefully first, and Node then waits for the other side's FIN, which a silent peer never sends; here the sockets are
+ * known, and are destroyed.
  *
- * TLS ends here, too, and not in grpc-js: so new certificates count from the next connection on, and callers without a certificate can be sent to a
- * server of their own, which has nothing that only members may use.
+ * TLS is terminated here, too, and not in grpc-js: so new certificates apply from the next connection on, and callers without a certificate can be
+ * sent to a server of their own, which has nothing that only members may use.
  */
 import { createServer, type Socket, type Server as TcpServer } from 'node:net';
 import { createServer as createTlsServer } from 'node:tls';
@@ -19,7 +19,7 @@ export interface ListenOptions {
   /** 0: any free port. */
   readonly port: number;
   readonly security: Security;
-  /** For messages: `the peer port`. */
+  /** Names the port in error messages, e.g. `the peer port`. */
   readonly what: string;
   /** HTTP/2's window of a stream and of a connection; 64 KiB if absent. */
   readonly windowBytes?: number;
@@ -69,7 +69,7 @@ function tlsEntry(server: Server, { security, uncertified }: ListenOptions): Ent
   const tls = createTlsServer({
     ...shown,
     requestCert: true,
-    // Without such a server the handshake itself refuses, and the caller gets the reason.
+    // Without an `uncertified` server the handshake itself fails, and the caller gets the reason.
     rejectUnauthorized: uncertified === undefined,
     ALPNProtocols: ['h2'],
   });

@@ -7,11 +7,11 @@
  *
  * What a caller must know:
  * - `setPeers` and `close` call `onDown` of peers that were up before they return; `send` calls no handler.
- * - An `ack`, `reply` or `snapshotAck` goes to the peer's present connection, which may be newer than the one that brought the question, and
- *   may be another process. The asker's `onDown`, or its death, has ended that question: so its questions bear ids that no later
- *   connection and no later process of that node uses again.
+ * - An `ack`, `reply` or `snapshotAck` goes to the peer's present connection, which may be newer than the one that brought the request, and may
+ *   belong to another process. The sender has given that request up by then, so it must use request ids that none of its later connections or
+ *   processes uses again.
  * - Peers that dial this node are recognized by their Hello (cluster, token), not by `setPeers`: they may have a newer topology.
- * - A full control lane breaks the connection instead of dropping out of its middle.
+ * - A full control lane breaks the connection instead of dropping messages.
  */
 import type { Env } from '../env.js';
 import { AcceptedPeers, type PeerCall } from './accepted-peers.js';

@@ -1,7 +1,7 @@
 /**
- * The Hello names the caller and the node that it means, in the metadata of each call and of its answer. Both sides check it before a frame
- * passes. It keeps apart clusters that share a network, nodes that took over an address, versions that don't
- * understand each other, and the connections of one peer.
+ * The Hello names the caller and the node that it wants to reach, in the metadata of each call and of its answer. Both sides check it before a frame
+ * passes. It keeps apart clusters that share a network, nodes that took over an address, versions that don't understand each other, and the
+ * connections of one peer.
  */
 import { Metadata, type StatusObject, status } from '@grpc/grpc-js';
 import type { Boot } from '../cluster/topology.js';
@@ -60,7 +60,7 @@ export function writeHello(
   return metadata;
 }
 
-/** The answer's metadata. It names no connection, as it belongs to the caller's. */
+/** The metadata of the answer. It repeats the caller's connection id. */
 export function answerHello(identity: PeerIdentity, hello: Hello): Metadata {
   return writeHello(new Metadata(), identity, hello.connection);
 }
@@ -83,7 +83,7 @@ export function checkCaller(
   const hello = readHello(metadata, identity);
   if (typeof hello === 'string') return preconditionFailed(hello);
   if (hello.nodeId === identity.nodeId) return preconditionFailed(`node ${hello.nodeId} is myself`);
-  // A call that means another node would end the connection that stands. Earlier versions don't name the node that they mean.
+  // Refuse a call that is meant for another node: it would replace the caller's live connection here. Earlier versions send no `to`.
   const to = textOf(metadata, KEYS.to);
   if (to !== '' && to !== String(identity.nodeId)) return preconditionFailed(otherNode(identity.nodeId, to));
   const older = boots?.refusalOf(hello.nodeId, hello.boot);

@@ -29,7 +29,7 @@ export interface LaneWriterOptions {
   readonly sink: FrameSink;
   readonly messageBytesMax: number;
   readonly unsentBytesMax: number;
-  /** A lower bound for large frames, so that one client's bulk doesn't hold up the others' small ones. */
+  /** A smaller bound that applies to large frames, so that one client's bulk leaves room for other clients' small frames. */
   readonly bulkBytesMax?: number;
   /** Totals that this writer adds to. */
   readonly figures: LaneFigures;

@@ -21,7 +21,7 @@ export interface TransportLimits {
   readonly reconnectDelayMaxMs: number;
   /** A quiet connection is pinged this often. */
   readonly keepaliveMs: number;
-  /** It is dead when the answer takes longer than this. */
+  /** The connection counts as dead when the answer to a ping takes longer than this. */
   readonly keepaliveTimeoutMs: number;
   /** Peers with an incoming connection at once; further ones are refused. */
   readonly incomingPeersMax: number;
@@ -59,7 +59,7 @@ export function endpointOptions(limits: TransportLimits): ChannelOptions {
     'grpc.keepalive_time_ms': limits.keepaliveMs,
     'grpc.keepalive_timeout_ms': limits.keepaliveTimeoutMs,
     'grpc-node.flow_control_window': limits.windowBytes,
-    // Its counters cost time for every message, and are not used.
+    // Channelz's counters cost time for every message, and are not used.
     'grpc.enable_channelz': 0,
   };
 }

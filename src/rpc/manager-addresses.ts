@@ -29,7 +29,7 @@ export function reachableHost(host: string): string {
   return ['0.0.0.0', '::', '[::]'].includes(host) ? '127.0.0.1' : host;
 }
 
-/** Empty while a PM process manages: nodes with `manager: true` could then only name that one. */
+/** Addresses of the nodes' managers. Empty while a PM process manages the cluster, even if nodes have `manager: true`. */
 export function carriedManagers(topology: Topology | undefined): readonly string[] {
   return topology?.tables.some(isManagerTable) ? managerAddresses(topology.nodes) : [];
 }

@@ -12,11 +12,11 @@ export interface Records {
   readonly records: readonly MetadataRecord[];
 }
 
-/** A home with a PM process. */
+/** A PM process as the destination of a move (pm/home/mark.ts). */
 export interface PmHome {
   readonly moveId: string;
   readonly description: string;
-  /** Empty: not known. */
+  /** `host:port` of that PM; empty if it isn't known. */
   readonly address: string;
 }
 

@@ -27,7 +27,7 @@ export interface PeerServerOptions {
   readonly topology?: () => Topology | undefined;
   /** Called when PM sends its address. */
   readonly followPm?: (address: string, epoch: number) => void;
-  /** The manager that nodes carried is lost, and begins anew here. */
+  /** Makes this node adopt a topology with a new manager's slot, for `talus pm recover` and `talus pm move`. */
   readonly beginManager?: ((topology: Topology) => Promise<void>) | undefined;
   /** Reads slots for backups. */
   readonly slots?: SlotReader;

@@ -1,6 +1,6 @@
 /**
- * Asks the placement managers, before a node touches its data folder, whether they know the folder as this node's. No answer is no
- * refusal: a node starts without PM. A node that may found a cluster asks them whether there is one.
+ * Asks the placement managers, before a node touches its data folder, whether they know the folder as this node's. If none answers, the node starts
+ * anyway. A node that may found a cluster asks them whether there is one.
  */
 import { status } from '@grpc/grpc-js';
 import type { Env } from '../env.js';

@@ -1,10 +1,10 @@
 /**
- * The node's side of its session with PM: registers, keeps a session up, reports, and receives changes. It never gives up: PM
- * may be away for any time, and the node runs on meanwhile.
+ * The node's side of its session with PM: registers, keeps a session up, reports, and receives changes. It never gives up: PM may be unreachable for
+ * any time, and the node runs on meanwhile.
  *
- * One attempt: register (which also gives PM changed addresses), then open the session; up from the first topology on.
- * Several addresses are tried in turn; a PM that does not lead names the one that does, which is tried at once. Back-off
- * doubles, with jitter, up to a bound, and starts anew after a session that stood.
+ * One attempt: register (which also gives PM changed addresses), then open the session; up from the first topology on. Several addresses are tried in
+ * turn; a PM that does not lead names the one that does, which is tried at once. Back-off doubles, with jitter, up to a bound, and is reset when a
+ * session comes up.
  *
  * Reports are coalesced: at most one is on its way, and of those that come meanwhile only the newest is sent, reduced to what has changed.
  */
@@ -68,9 +68,9 @@ const CALL_TIMEOUT_MS = 5000;
 const FIRST_TOPOLOGY_TIMEOUT_MS = 10_000;
 const BACKOFF_FIRST_MS = 100;
 const BACKOFF_MAX_MS = 5000;
-/** For a new node with several addresses: in a new cluster only one of them can register it, and clients wait for that. */
+/** The back-off bound of an unregistered node with several addresses: in a new cluster only one of them can register it, and clients wait for that. */
 const NEW_NODE_BACKOFF_MAX_MS = 400;
-/** Longer than an election. After it the manager is asked again: only its node's peer port may be out of reach. */
+/** How long the manager of a silent node is avoided: longer than an election. Not for ever, since only the node's peer port may be unreachable. */
 const AVOIDED_MS = 5000;
 
 export class GrpcPlacementClient implements PlacementClient {
@@ -145,7 +145,10 @@ export class GrpcPlacementClient implements PlacementClient {
     this.retryLater(0);
   }
 
-  /** A machine without power closes no connection: the session with its manager would stand for many seconds, and the next manager wait for this node. */
+  /**
+   * Ends the session with a manager whose node has gone silent, and avoids it for a while. A machine without power closes no connection: the session
+   * would linger for many seconds, while the next leading manager waits for this node's report.
+   */
   carrierChanged(address: string, isGone: boolean): void {
     if (!isGone) return void this.avoidedUntilMs.delete(address);
     const nowMs = this.options.env.monotonicMs();
@@ -257,7 +260,10 @@ export class GrpcPlacementClient implements PlacementClient {
     if (message.transfers) this.handlers!.onTransfers(message.transfers.orders);
   }
 
-  /** Whether the change follows the topology that is known. A stream loses nothing, so only a faulty PM sends another. The next session begins with the whole. */
+  /**
+   * Whether the message's change, if any, applies to this session's topology. Only a faulty PM sends one that doesn't; a new session then fetches the
+   * whole.
+   */
   private isOfOurs({ change }: SessionResponse): boolean {
     return !change || change.fromEpoch === this.topology?.epoch;
   }
@@ -295,7 +301,7 @@ export class GrpcPlacementClient implements PlacementClient {
   private fail(address: string, error: unknown): void {
     const why = `${address}: ${callFailure(error)}`;
     const wasUp = this.isUp;
-    // A PM whose metadata has moved names its own address where the new PM is to take that.
+    // After a move the old PM may name its own address, if the new PM is to use the same one. Ignore that hint, and back off.
     const named = failureHeader(error, LEADER_ADDRESS);
     this.hint = named === address ? undefined : named;
     this.drop();

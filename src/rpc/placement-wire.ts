@@ -1,6 +1,6 @@
 /**
- * The placement service's messages as proto-loader gives and takes them, and the way between nodes' reports and cluster/topology.ts. The
- * topology itself: topology-wire.ts.
+ * The placement service's messages as proto-loader gives and takes them, and the conversion of nodes' reports to and from the types of
+ * cluster/topology.ts. The topology itself: topology-wire.ts.
  */
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import { packed, unpacked } from '../bytes.js';
@@ -117,7 +117,7 @@ export function encodeReport(
     replicas: report.replicas.map(({ cutAt, bytes, ...replica }) => ({
       ...replica,
       role: encodeRole(replica.role),
-      // On the wire zero is the same as no size: PM would wait for ever for that of an empty slot.
+      // On the wire 0 means "not measured", so an empty slot reports 1 byte: otherwise PM would wait for its size for ever.
       ...(bytes !== undefined && { bytes: Math.max(1, bytes) }),
       ...(cutAt !== undefined && { cutAt: unpacked(cutAt) }),
     })),

@@ -1,6 +1,6 @@
 /**
- * The ports of a process, tried before anything is written: an operator's mistake is said at the start and not when half of the work
- * is done. A node opens some of them late (peers: when it has an identity; HTTP: when the node runs).
+ * Tries a process's ports before anything is written, so that an operator's mistake is reported at once and not halfway through the start. A node
+ * opens some of them late (peers: when it has an identity; HTTP: when the node runs).
  *
  * Another process may still take the port in between; opening it then fails with the same message.
  */

@@ -1,8 +1,8 @@
 /**
- * What is new in a node's report, of all its replicas: within a session the first report names all of them, later ones only those
- * that changed, and those that are gone. A thousand slots that rest cost neither end more than a look.
+ * Delta encoding of a node's reports: within a session the first report names all replicas, later ones only those that changed, and those that are
+ * gone. So idle slots cost almost nothing at either end.
  *
- * Both ends live as long as a session, whose stream loses nothing: they always hold the same.
+ * Both ends live as long as a session, whose stream loses nothing: their lists of replicas always agree.
  */
 import type { GroupMember, NodeReport, ReplicaReport, ReportedConfiguration } from '../cluster/topology.js';
 
@@ -34,7 +34,7 @@ export class KnownReplicas {
   private readonly heard = new Map<number, ReplicaReport>();
   private replicas: readonly ReplicaReport[] = [];
 
-  /** Without any news its list of replicas is the very one of the last time. */
+  /** Rebuilds the full report. If no replica has changed, `replicas` is the same array object as last time. */
   wholeOf({ goneGroupIds, ...news }: ReportNews): NodeReport {
     if (goneGroupIds.length + news.replicas.length === 0) return { ...news, replicas: this.replicas };
     for (const groupId of goneGroupIds) this.heard.delete(groupId);

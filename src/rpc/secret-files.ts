@@ -1,5 +1,5 @@
 /**
- * The cluster token and the certificates, changed on a living cluster: their files are read again every few seconds.
+ * Lets the cluster token and the certificates be changed in a running cluster: their files are read again every few seconds.
  *
  * What can't be used (no file, no token in it, a key without its certificate) changes nothing and is logged once: a process never loses
  * the secrets that it had.

@@ -1,5 +1,5 @@
 /**
- * Helps a cluster whose PM is lost: gives out a node's own copy of the topology, to found the metadata anew from, and takes PM's new address. Both ends
+ * Helps a cluster whose PM is lost: gives out a node's own copy of the topology, to rebuild the metadata from, and takes PM's new address. Both ends
  * of talus.placement.v1.TopologyService, which nodes serve beside the peer service.
  */
 import type { handleUnaryCall, ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc-js';
@@ -36,7 +36,7 @@ export function topologyHandlers(
   security: Security,
   topology: () => Topology | undefined,
   followPm: (address: string, epoch: number) => void = () => {},
-  /** Rejects with why it can't be. */
+  /** Rejects with the reason if the node can't start a manager. */
   beginManager: (topology: Topology) => Promise<void> = async () => {
     throw new Error('the node carries no manager');
   },
@@ -91,7 +91,7 @@ export async function tellPmAddress(
   await ask(address, security, env, 'FollowPm', pm);
 }
 
-/** Makes a node begin a manager of its own. Rejects with a ServiceError. */
+/** Sends a node a topology with a new manager's slot. Rejects with a ServiceError. */
 export async function beginManagerAt(
   address: string,
   topology: Topology,

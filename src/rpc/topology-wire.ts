@@ -1,5 +1,5 @@
 /**
- * The topology's messages as proto-loader gives and takes them, and the way between them and cluster/topology.ts.
+ * The topology's messages as proto-loader gives and takes them, and their conversion to and from the types of cluster/topology.ts.
  */
 import { packed, small, unpacked } from '../bytes.js';
 import type {
@@ -137,7 +137,7 @@ export function plainBoot({ number, id }: Boot): Boot {
 /** Only our fields, as a plain object. */
 export function plainAddress(address: NodeAddress): NodeAddress {
   const { name, host, peerPort, respPort, clusterPort, httpPort, managerPort, zone, machine } = address;
-  // On the wire an empty name is none, and so is a port 0.
+  // On the wire an empty machine name and a manager port of 0 stand for absent fields.
   const named = machine === undefined || machine === '' ? {} : { machine };
   const carried = managerPort ? { managerPort } : {};
   return { name, host, peerPort, respPort, clusterPort, httpPort, ...carried, zone, ...named };

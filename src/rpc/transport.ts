@@ -5,7 +5,7 @@
  *   control   votes, heartbeats, read index. Small, never behind bulk (its own TCP connection).
  *   sync      a leader's entries to a follower: BinlogSync.
  *   ack       what comes back on that same stream: BinlogSyncAck.
- *   request   forwarded client requests and questions.
+ *   request   forwarded client requests, and nodes' own requests.
  *   reply     what comes back on that same stream.
  *   snapshot  a slot's whole state to a member that lacks what the log no longer holds: in chunks, beside sync.
  *   snapshotAck  what comes back on that same stream.

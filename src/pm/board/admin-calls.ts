@@ -35,7 +35,7 @@ const HTTP_STATUS: Readonly<Record<number, number>> = {
   [status.DEADLINE_EXCEEDED]: 504,
 };
 
-/** A refusal, in a sentence for the caller. */
+/** An error with an HTTP status, and a message for the user. */
 export class HttpError extends Error {
   constructor(
     readonly status: number,
@@ -73,7 +73,7 @@ export class AdminCalls {
     });
   }
 
-  /** As it would have arrived by gRPC: fields that are missing have their defaults, and others are of their type. */
+  /** Encodes and decodes the request as gRPC would: missing fields get their defaults, and the others their declared types. */
   private asSent(method: string, request: object): object {
     const { requestSerialize, requestDeserialize } = this.service[method]!;
     try {

@@ -34,9 +34,9 @@ interface Kept {
   readonly untilMs: number;
 }
 
-/** A view is kept at least this long. */
+/** A view is cached at least this long. */
 const KEPT_MS = 900;
-/** A view is kept for this many times as long as it took to compute: all open pages together take a fiftieth of a core at most. */
+/** A view is cached for this many times as long as it took to compute: all open pages together take a fiftieth of a core at most. */
 const KEPT_FACTOR = 50;
 const KEPT_MS_MAX = 10_000;
 const KEPT_VIEWS_MAX = 64;
@@ -56,7 +56,7 @@ export class Board {
     this.history.add(nodeId, env.monotonicMs(), activity, manager.catalog.state?.tables ?? []);
   }
 
-  /** Answers JSON. `query` is that of the URL. Throws an HttpError or a PmError. */
+  /** Returns a view as JSON. `query` is the URL's query string. Throws an HttpError or a PmError. */
   async view(name: string, query: string, { metadata }: Session): Promise<string> {
     const leader = this.options.leadership.otherLeader;
     if (leader === undefined) return this.ownView(name, query);
@@ -144,7 +144,7 @@ export class Board {
   }
 }
 
-/** Throws unless the request has these fields, and those of every access, as text. */
+/** Throws unless `fields`, and those of DataAccess, are strings in the request. */
 function textsOf<Request extends DataAccess>(
   sent: object,
   fields: readonly (keyof Request & string)[],

@@ -11,7 +11,7 @@ const MINUTE_MS = 60_000;
 export const MINUTES = HOUR_MS / MINUTE_MS;
 const COMMANDS_MAX = 100;
 const CODES_MAX = 64;
-/** Counts all names beyond these bounds. */
+/** The name under which commands and error codes beyond these bounds are counted. */
 const OTHERS = 'others';
 
 interface Counts {

@@ -1,6 +1,6 @@
 /**
- * How far a table's slots were a few seconds ago. Nodes report at different moments, so under load each follower's last report is behind its
- * leader's newest one. A follower lags if it is behind where the leader was some reports ago.
+ * The commit indexes that a table's slots had a few seconds ago. Nodes report at different moments, so under load each follower's last report is
+ * behind its leader's newest one. A follower lags if it is behind where the leader was some reports ago.
  *
  * Kept for the table that was looked at last: a number or two for each of its slots.
  */
@@ -33,7 +33,7 @@ export class CommitTrail {
     this.newer = { atMs, commits: new Map(slots.map(({ groupId, commitIndex }) => [groupId, commitIndex])) };
   }
 
-  /** 0: not known yet. */
+  /** The group's commit index in the older sample; 0 if it isn't known yet. */
   before(groupId: number): number {
     return this.older.commits.get(groupId) ?? 0;
   }

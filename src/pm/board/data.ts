@@ -1,6 +1,6 @@
 /**
- * Looks into keys for the board, by commands that only read, over a node's ordinary port and with the password that the user of the page gave:
- * it comes with each request, is handed to the node, and kept nowhere. So a user sees what any client with that password could.
+ * Reads keys and values for the board, with read-only commands, over a node's ordinary port and with the password that the user of the page gave: it
+ * comes with each request, is handed to the node, and kept nowhere. So a user sees what any client with that password could.
  *
  * Everything is paged: so many keys, so many elements, so many bytes of a string at a time.
  */
@@ -45,7 +45,7 @@ export function keysOf(node: DataNode, request: KeysRequest): Promise<KeysPage> 
         return { key: textOf(key), type: String(keyType), ttlMs: Number(ttlMs) };
       }),
     );
-    // Some may have gone meanwhile.
+    // Keys may have been deleted or have expired since the scan.
     return { keys: keys.filter((key) => key.type !== 'none'), cursor };
   });
 }
@@ -111,7 +111,7 @@ const READERS: Readonly<Record<string, Reader>> = {
   'TDIS-TYPE': figuresBy('TDIGEST.INFO'),
 };
 
-/** A row for each member or element at the top of a document. Of a large document only their types are read: one of them may be all of it. */
+/** A row for each top-level member or element of a JSON document. For a large document only their types are read: a single one may be huge. */
 async function documentPart(client: RespClient, key: Buffer, cursor: string): Promise<Part> {
   const from = placeOf(cursor);
   const isSmall = Number(await client.ask('JSON.DEBUG', 'MEMORY', key)) <= DOCUMENT_BYTES;
@@ -150,7 +150,7 @@ function inTable<T>(
   look: (client: RespClient) => Promise<T>,
 ): Promise<T> {
   return RespClient.talk(host, respPort, async (client) => {
-    // A numbered database has the password of table default; a table that has a name is its own user's.
+    // The owner of a numbered database is the default user; that of a named table has the table's name.
     const owner = /^\d+$/.test(table) ? 'default' : table;
     if (password !== '') await client.ask('AUTH', user === '' ? owner : user, password);
     if (table !== 'default') await client.ask('SELECT', table);

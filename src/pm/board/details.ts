@@ -80,7 +80,7 @@ export function heatOf(manager: Manager, history: History, now: Moment, name: st
     slotsPerRow: slotsPerRow(table.slots),
     stepMs: HEAT_STEP_MS,
     endMs: now.wallMs,
-    // The present step is included: a new load is to be seen at once.
+    // The present step is included, so that new load shows at once.
     rows: rows.map((row) => row.between(end + 1 - HEAT_STEPS, end + 1).map(Math.round)),
   };
 }

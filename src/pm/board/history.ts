@@ -9,7 +9,7 @@ import { LatencySeries } from './latencies.js';
 import { partsOf, Series, STEP_MS } from './series.js';
 import { SlotHeat } from './slot-heat.js';
 
-/** Nodes of which something is kept; a cluster that replaces its nodes forgets those that were silent for longest. */
+/** The most nodes with a history. Beyond that, the node that has been silent for longest is forgotten. */
 const NODES_MAX = 1000;
 const SLOW_MAX = 256;
 /** Older reports say nothing about the present. */
@@ -49,7 +49,7 @@ export class History {
     for (const [step, part] of partsOf(nowMs, spanMs)) {
       this.calls.add(step, calls * part);
       this.failed.add(step, failed * part);
-      // The part of the step that the report covers, as busy as the whole of it.
+      // Adds the busy time that falls into this step, in thousandths of the step.
       node.busy.add(step, ((process?.loopBusyMs ?? 0) * part * 1000) / STEP_MS);
     }
     this.latency.add(stepOf(nowMs), commands);

@@ -1,7 +1,7 @@
 /**
- * The board below `/board/` of PM's HTTP port: the page's files, its views, and what it asks to be done.
+ * The board below `/board/` of PM's HTTP port: the page's files, its views, and its actions.
  *
- *   GET  /board/, /board/*.js, *.css   the page, built into dist/board; open to all, as it holds nothing
+ *   GET  /board/, /board/*.js, *.css   the page, built into dist/board; open to all, as it holds no data
  *   GET  /board/api/session            whether to log in first
  *   POST /board/api/login, logout
  *   GET  /board/api/<view>             JSON
@@ -54,7 +54,7 @@ export class BoardHttp {
     private readonly env: Pick<Env, 'log'>,
   ) {}
 
-  /** False: the path isn't the board's. */
+  /** Handles the request if its path is the board's; returns false if not. */
   take(request: IncomingMessage, response: ServerResponse): boolean {
     const [pathname = '', query = ''] = (request.url ?? '/').split('?', 2);
     if (pathname === '/' || pathname === '/board') {
@@ -133,7 +133,7 @@ async function bodyOf(request: IncomingMessage): Promise<object> {
     const body: unknown = JSON.parse(Buffer.concat(chunks).toString());
     if (typeof body === 'object' && body !== null) return body;
   } catch {
-    // It ended early, or is no JSON.
+    // The body ended early or is not JSON: both are refused below.
   }
   const isLarge = bytes > BODY_BYTES_MAX;
   throw new HttpError(isLarge ? 413 : 400, `the request is ${isLarge ? 'too large' : 'no JSON object'}`);

@@ -1,5 +1,5 @@
 /**
- * How long commands took, of all nodes together: a count for each place of latency-scale.ts.
+ * How long commands took, of all nodes together: a histogram with the buckets of latency-scale.ts.
  */
 import type { CommandActivity } from '../../cluster/activity.js';
 import { LATENCY_PLACES, percentileOf } from '../../latency-scale.js';
@@ -12,7 +12,7 @@ export class Latencies {
   add({ latencies }: Pick<CommandActivity, 'latencies'>): void {
     for (let at = 0; at + 1 < latencies.length; at += 2) {
       const [place, count] = [latencies[at]!, latencies[at + 1]!];
-      // A node of a later version may use more places.
+      // A node of a later version may use more buckets.
       if (place < 0 || place >= LATENCY_PLACES) continue;
       this.counts[place]! += count;
       this.total += count;

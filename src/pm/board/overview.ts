@@ -178,7 +178,7 @@ function operationsOf(state: State, { operations }: Manager): Overview['operatio
 }
 
 function chartOf(history: History, { nodes }: State, now: Moment, since: number): Chart {
-  // The present step isn't whole yet.
+  // The present step is left out: it isn't complete yet.
   const end = stepOf(now.monotonicMs);
   const first = Math.min(end, Math.max(since, end - STEPS + 1, 0));
   history.latency.settle(end);
@@ -200,7 +200,7 @@ function chartOf(history: History, { nodes }: State, now: Moment, since: number)
   };
 }
 
-/** A number that takes fewer characters on the wire. */
+/** Rounds a rate, to keep the JSON short. */
 function rounded(value: number): number {
   return value < 100 ? Math.round(value * 10) / 10 : Math.round(value);
 }

@@ -45,7 +45,7 @@ export class RespClient {
     }
   }
 
-  /** Rejects with a RespError. Several may be asked at once. */
+  /** Sends a command. Rejects with a RespError. Calls may be pipelined. */
   ask(...words: readonly (string | Buffer)[]): Promise<Answer> {
     if (this.over !== undefined) return Promise.reject(this.over);
     const parts = words.flatMap((word) => {

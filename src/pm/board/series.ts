@@ -35,7 +35,7 @@ export class Series {
     return Array.from({ length: Math.max(0, end - first) }, (_, at) => this.at(first + at));
   }
 
-  /** False: the step is forgotten already. */
+  /** Advances the ring to `step`, zeroing the steps between. Returns false if the step is too old to be kept. */
   private reach(step: number): boolean {
     if (step <= this.newest - this.length) return false;
     if (step - this.newest >= this.length) this.values.fill(0);
@@ -45,7 +45,7 @@ export class Series {
   }
 }
 
-/** What happened evenly over `spanMs` until now, as parts of steps of `stepMs`; longer spans than an hour are cut to it. */
+/** Divides the last `spanMs`, an hour at most, among the steps that it overlaps: returns each step with its fraction of the span. */
 export function partsOf(
   nowMs: number,
   spanMs: number,

@@ -1,6 +1,6 @@
 /**
- * Access to the board, by the same rule as for the admin API: where that asks for the cluster token, the board does, once, and keeps in
- * memory that it was shown. Each use looks again whether the token is still valid.
+ * Access to the board, by the same rule as for the admin API: where that requires the cluster token, the board asks for it once, and keeps a session
+ * in memory. Each request checks that the token is still valid.
  *
  * Against other sites' pages, which a browser lets send requests here:
  *   Host       without a login only this machine's own names are answered, so that no other name can be turned to this address (DNS
@@ -67,7 +67,7 @@ export class Sessions {
     return one(head, TOKEN_HEADER) === token ? undefined : 'the page is out of date: load it again';
   }
 
-  /** undefined: log in first. */
+  /** The request's session; undefined if the user has to log in first. */
   of(head: RequestHead): Session | undefined {
     if (!this.options.needsLogin) return this.anonymous;
     const id = this.idOf(head);
@@ -93,7 +93,7 @@ export class Sessions {
     };
   }
 
-  /** Answers the cookie to be set; undefined: the token is wrong. */
+  /** Returns the cookie to set; undefined if the token is wrong. */
   logIn(head: RequestHead, clusterToken: string): string | undefined {
     const metadata = metadataOf(clusterToken);
     if (metadata === undefined || this.isOpen() || !this.options.security.admits(metadata)) return undefined;
@@ -137,7 +137,7 @@ function one({ headers }: RequestHead, name: string): string | undefined {
   return typeof value === 'string' ? value : undefined;
 }
 
-/** undefined: it can't be a token. */
+/** The token as gRPC metadata; undefined if it is empty or has characters that no token has. */
 function metadataOf(clusterToken: string): Metadata | undefined {
   if (!/^[\x21-\x7e]+$/.test(clusterToken)) return undefined;
   const metadata = new Metadata();

@@ -1,5 +1,5 @@
 /**
- * The board put together for one PM: its address, who may use it, and the admin API behind it.
+ * The board put together for one PM: its address, its access control, and the admin API behind it.
  */
 import { randomBytes } from 'node:crypto';
 import type { ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc-js';

@@ -18,7 +18,7 @@ export class SlotHeat {
   private tables: readonly TablePlace[] | undefined;
   private places = new Map<number, Series>();
 
-  /** `tables`: as they are now; the same array as long as they are the same. */
+  /** `tables` are the present tables. The rows are reassigned whenever it is another array object. */
   add(nowMs: number, spanMs: number, slots: readonly SlotActivity[], tables: readonly TablePlace[]): void {
     if (tables !== this.tables) this.follow(tables);
     const parts = partsOf(nowMs, spanMs, HEAT_STEP_MS);

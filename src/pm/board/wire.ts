@@ -13,7 +13,7 @@ export interface SessionView {
   readonly trouble: string;
 }
 
-/** This PM doesn't lead, and knows nothing of what happens. */
+/** Sent instead of a view when this PM doesn't lead and can't get the view from the leading one. */
 export interface Elsewhere {
   /** Address of the leading PM's board; empty: no PM is known to lead, or it can't be asked. */
   readonly leadingBoard: string;
@@ -98,11 +98,11 @@ export interface OperationRow {
   readonly endedAtMs: number;
 }
 
-/** Steps that have ended, from `first` on, each list with one number for each. */
+/** Series with one number for each completed step, from step `first` on. */
 export interface Chart {
   readonly stepMs: number;
   readonly first: number;
-  /** Wall clock of the end of the last one. */
+  /** Wall clock at the end of the last step. */
   readonly endMs: number;
   readonly callsPerSecond: readonly number[];
   readonly failedPerSecond: readonly number[];
@@ -124,7 +124,7 @@ export interface SlotRow {
   readonly copies: readonly CopyRow[];
   readonly keys: number;
   readonly bytes: number;
-  /** Why it isn't split though it takes all of its leader's time, and what helps. */
+  /** Why the slot isn't split though it is overloaded, with a remedy. */
   readonly full?: string;
 }
 

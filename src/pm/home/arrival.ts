@@ -1,5 +1,5 @@
 /**
- * The new home's side of a move (mark.ts), on any store: it is reserved, then filled.
+ * What `talus pm move` does to the destination store (the new home, see mark.ts): it reserves the store, then fills it.
  *
  * The metadata may be larger than one transaction. So each record is written by itself, on the condition that the mark is still there, and the
  * cluster record replaces the mark last. Until then no manager looks at the other records.
@@ -15,7 +15,7 @@ type Store = Pick<MetadataStore, 'list' | 'txn'>;
 export interface Found {
   readonly state: State | undefined;
   readonly records: readonly StoreRecord[];
-  /** Holds as long as the cluster record is the same. */
+  /** A compare that holds until the cluster record changes. */
   readonly unchanged: StoreCompare;
 }
 
@@ -30,7 +30,7 @@ export function awaitedState(clusterId: string, id: string): State {
   return { ...empty, cluster: { ...empty.cluster, commitId: id, move: { kind: 'awaited', id } } };
 }
 
-/** The metadata that a home was left with, as the new home begins with it. */
+/** The new home's first state: the old home's last one without its mark, under the next epoch. */
 export function arrivedState(left: State): State {
   const { move, ...cluster } = left.cluster;
   invariant(move?.kind === 'left', 'metadata arrives that has not left its home', { epoch: cluster.epoch });
@@ -43,13 +43,13 @@ export function isSuccessor(there: State | undefined, { cluster }: State): boole
   return there.cluster.move === undefined && there.cluster.epoch >= cluster.epoch;
 }
 
-/** The id of the move that the store waits for, if it waits for this cluster. */
+/** The id in the store's `awaited` mark; undefined unless the store is reserved for this cluster. */
 export function awaitedId(there: State | undefined, { cluster }: State): string | undefined {
   const move = there?.cluster.clusterId === cluster.clusterId ? there.cluster.move : undefined;
   return move?.kind === 'awaited' ? move.id : undefined;
 }
 
-/** Throws unless the store may be given to this cluster: it is empty, has a cluster that no node has joined, or has a mark of this one. */
+/** Throws unless this cluster may take the store: it must be empty, have a cluster without nodes and tables, or have a mark of this cluster. */
 export function refuseTaken(there: State | undefined, { cluster }: State, description: string): void {
   if (there === undefined) return;
   const { clusterId, move } = there.cluster;
@@ -66,7 +66,7 @@ export async function reserve(store: Store, found: Found, clusterId: string, id:
   await writeIf(store, found.unchanged, stateWrites(awaitedState(clusterId, id))[0]!);
 }
 
-/** Makes the store that waits for this move live. Goes on where an earlier attempt has stopped; does nothing where one has finished. */
+/** Copies the metadata into the store reserved for this move, and makes it live. Resumes an interrupted attempt; does nothing after a finished one. */
 export async function fill(store: Store, left: State): Promise<void> {
   const arrived = arrivedState(left);
   const { state, records, unchanged } = await look(store);
@@ -80,7 +80,7 @@ export async function fill(store: Store, left: State): Promise<void> {
     if (!isThere) await writeIf(store, unchanged, write);
     there.delete(write.key);
   }
-  // A home that was left earlier still has the nodes and tables of that time.
+  // A store that was this cluster's home before still has the records of that time: delete those that are obsolete.
   for (const key of there.keys())
     if (key !== CLUSTER_KEY) await writeIf(store, unchanged, { kind: 'delete', key });
   await writeIf(store, unchanged, cluster!);

@@ -19,15 +19,15 @@ import { moveToNodes, moveToPm, type Nodes, type Outcome } from './move.js';
 import { settingsOf } from './service.js';
 
 export interface Report extends Outcome {
-  /** The new home, for people. */
+  /** Describes the new home to the operator. */
   readonly description: string;
-  /** One line for each setting that the new home's configuration has otherwise than the old one's. */
+  /** One line for each setting that differs between the old manager's configuration and the new one's. */
   readonly differences: readonly string[];
 }
 
 const EVERYWHERE: readonly string[] = ['0.0.0.0', '::'];
 
-/** `old`: how the present manager is reached. */
+/** Moves the metadata into the nodes. `old` says how to reach the present manager. */
 export function moveIntoNodes(old: AdminClientOptions, dryRun: boolean): Promise<Report> {
   const { security, env } = old;
   const managerOf = (node: NodeInfo) => ({ ...old, addresses: [managerAddress(node)!] });
@@ -56,7 +56,7 @@ export function moveIntoNodes(old: AdminClientOptions, dryRun: boolean): Promise
   });
 }
 
-/** `config`: of the PM that is to manage. With embedded metadata this runs on that PM's machine, before it starts. */
+/** Moves the metadata to the PM process that `config` describes. With embedded metadata this runs on that PM's machine, before it starts. */
 export function moveToProcess(old: AdminClientOptions, config: PmConfig, dryRun: boolean): Promise<Report> {
   const { metadata, dataDir, host, port, advertise } = config;
   const address = advertise ?? (EVERYWHERE.includes(host) || port === 0 ? '' : hostPort(host, port));

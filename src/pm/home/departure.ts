@@ -1,5 +1,5 @@
 /**
- * The last change of a home that the metadata leaves (mark.ts), and why it may not leave. Pure.
+ * The last commit in the old home of a move: it sets the `left` mark (mark.ts). Also the checks that may refuse the move. Pure.
  *
  * The same change makes the manager's own table, or drops it. The old home sends that topology to no node: the new one does.
  */
@@ -23,7 +23,10 @@ export function departureToPm(state: State, { moveId, description, address }: Pm
   return { dropTableId: own.tableId, cluster: { move, droppedTableIds } };
 }
 
-/** Undefined where the metadata is in the nodes already. Its slot has all of its copies from the start, so one machine may die during the move. */
+/**
+ * Undefined if the metadata is in the nodes already. The manager's slot is created with all its replicas, so one of three or more machines may die
+ * during the move.
+ */
 export function departureToNodes(state: State, view: PlacementView): Change | undefined {
   if (state.tables.some(isManagerTable)) return undefined;
   refuse([
@@ -67,7 +70,7 @@ function lacking(nodes: readonly NodeRecord[], what: string, remedy: string): re
   return nodes.length === 0 ? [] : [`nodes ${what} (${nodes.map(({ name }) => name).join(', ')}): ${remedy}`];
 }
 
-/** Names all reasons at once: one round of restarts can then mend them all. */
+/** Names all reasons at once, so that one round of restarts can fix them all. */
 function refuse(reasons: readonly string[]): void {
   if (reasons.length > 0)
     throw new PmError('FAILED_PRECONDITION', `nothing was changed: there are ${reasons.join('; and ')}`);

@@ -1,5 +1,6 @@
 /**
- * What a manager does for `talus pm move` (move.ts): it leaves its home, or takes the metadata into the nodes' slot that waits for it.
+ * What a manager does for `talus pm move` (move.ts): in the old home it sets the `left` mark; in the nodes it writes the moved metadata into the slot
+ * that is reserved for it.
  */
 import { isManagerTable } from '../../cluster/manager-table.js';
 import type { LeaveRequest, Records } from '../../rpc/move-client.js';
@@ -20,7 +21,10 @@ export class Home {
     private readonly viewOf: (state: State) => PlacementView,
   ) {}
 
-  /** Resolves with the metadata: as it was left, now or earlier; as it is, after a dry run or where it is in the nodes already. */
+  /**
+   * Marks this home as left, and resolves with its metadata. Changes nothing in a dry run, if the mark is set already, or if the metadata is asked to
+   * move into the nodes and is there.
+   */
   async leave({ toPm, dryRun }: LeaveRequest): Promise<Records> {
     const { stored } = this.catalog;
     if (stored?.cluster.move?.kind === 'left') return recordsOf(stored);

@@ -1,6 +1,6 @@
 /**
- * The mark that `talus pm move` puts into the cluster record of a home, which is the store of a PM process or the nodes' own slot. A manager whose
- * home has a mark decides nothing and serves no node.
+ * The mark that `talus pm move` puts into the cluster record. A home is where the metadata is stored: the store of a PM process, or the manager's
+ * slot in the nodes. A manager whose home has a mark changes nothing and serves no node; one with metadata and no mark is live.
  *
  *   old home   live ──▶ left, for good
  *   new home   empty, or left earlier ──▶ awaited ──▶ live
@@ -12,9 +12,9 @@ import { PmError } from '../errors.js';
 export interface Left {
   readonly kind: 'left';
   readonly id: string;
-  /** The new home, for people. */
+  /** Describes the new home to the operator. */
   readonly to: string;
-  /** `host:port` of its managers, as far as they are known. */
+  /** `host:port` of the new home's managers, as far as they are known. */
   readonly addresses: readonly string[];
 }
 
@@ -25,7 +25,7 @@ export interface Awaited {
 
 export type MoveMark = Left | Awaited;
 
-/** The id of a move into the nodes. The slot that waits is made for this move alone, and no group id is given twice. */
+/** The id of a move into the nodes. It is unique: each such move creates a new slot, and no group id is used twice. */
 export function slotMoveId(groupId: number): string {
   return `slot-${groupId}`;
 }
@@ -37,7 +37,7 @@ export function markText(mark: MoveMark): string {
   return `the metadata has moved to ${mark.to}: ${ask}; if talus pm move was interrupted, repeat it as it was`;
 }
 
-/** UNAVAILABLE, because a node that starts takes FAILED_PRECONDITION for a refusal of its data folder. Nodes follow the address. */
+/** The code is UNAVAILABLE, because to a starting node FAILED_PRECONDITION means that its data folder is refused. Nodes try the address next. */
 export function markError(mark: MoveMark): PmError {
   return new PmError('UNAVAILABLE', markText(mark), mark.kind === 'left' ? mark.addresses[0] : undefined);
 }

@@ -1,11 +1,11 @@
 /**
- * The steps of `talus pm move`. All that they touch is handed in (command.ts has the real parts).
+ * The steps of `talus pm move`. Stores and connections are handed in (command.ts has the real ones).
  *
  *   to a PM process   check ─▶ reserve its store ─▶ leave the old home ─▶ fill the store
  *   into the nodes    check ─▶ leave the old home ─▶ nodes make the manager's slot, whose leader reserves it ─▶ fill the slot
  *
- * The command keeps no state of its own: the marks in the two homes (mark.ts) say how far it is, so the same command goes on from any step.
- * Nothing can be changed between leaving and filling; data flows.
+ * The command keeps no state of its own: the marks in the two homes (mark.ts) record its progress, so repeating it resumes at any step. Between
+ * leaving and filling the metadata can't be changed, but clients are served.
  */
 import { isManagerTable } from '../../cluster/manager-table.js';
 import type { NodeInfo, Topology } from '../../cluster/topology.js';
@@ -28,7 +28,7 @@ export interface NewPm extends Omit<PmHome, 'moveId'> {
 export interface Nodes {
   /** Rejects, before anything is changed, unless the two calls below can reach these nodes. */
   check(nodes: readonly NodeInfo[]): Promise<void>;
-  /** Gives a node the topology that has the manager's slot. Rejects also where the node has it already. */
+  /** Sends a node the topology that contains the manager's slot. Also rejects if the node has that topology already. */
   tell(node: NodeInfo, topology: Topology): Promise<void>;
   arrive(node: NodeInfo, records: Records): Promise<void>;
 }
@@ -44,7 +44,7 @@ export interface Outcome {
   readonly state: State;
 }
 
-/** Many elections fit into this time. */
+/** How long `fillSlot` keeps trying: enough for many elections. */
 const ARRIVAL_MS = 60_000;
 const ASK_AGAIN_MS = 200;
 
@@ -56,7 +56,7 @@ export async function moveToPm(old: OldHome, pm: NewPm, { env, dryRun }: MoveOpt
   const before = await leave(freshId, true);
   const found = await look(store);
   if (isSuccessor(found.state, before)) return { kind: 'there', state: found.state! };
-  // An earlier attempt's id is kept: its call to leave may still be on its way.
+  // Reuse the id of an earlier attempt: its Leave call may still be in flight.
   const id = awaitedId(found.state, before) ?? freshId;
   refuseOtherMove(before, ({ cluster }) => cluster.move?.id === id);
   refuseTaken(found.state, before, description);
@@ -80,7 +80,7 @@ export async function moveToNodes(
   refuseOtherMove(before, isForNodes);
   const hasLeft = before.cluster.move !== undefined;
   if (!hasLeft && isForNodes(before)) return { kind: 'there', state: before };
-  // Once the old home is left a majority of the slot's nodes is enough.
+  // When a move is resumed, only a majority of the slot's nodes has to be reachable.
   if (!hasLeft) await nodes.check(before.nodes);
   if (dryRun) return { kind: 'possible', state: before };
   const left = await unfinished(leave(false));
@@ -111,7 +111,7 @@ async function fillSlot(nodes: Nodes, left: State, env: Env): Promise<void> {
   }
 }
 
-/** A home that was left gives its metadata to one new home only: a second one would be a second manager. */
+/** Throws if the old home was left for another destination: a second new home would be a second manager. */
 function refuseOtherMove(state: State, isThisMove: (state: State) => boolean): void {
   const { move } = state.cluster;
   if (move?.kind !== 'left' || isThisMove(state)) return;
@@ -120,7 +120,7 @@ function refuseOtherMove(state: State, isThisMove: (state: State) => boolean): v
   );
 }
 
-/** Adds to the failure of a step what it may leave behind. */
+/** If the step fails, other than by a refusal, adds to its error that the move is unfinished and must be repeated. */
 async function unfinished<T>(step: Promise<T>): Promise<T> {
   try {
     return await step;

@@ -12,7 +12,7 @@ import type { Home } from './home.js';
 
 type ManagerKey = keyof ReturnType<typeof managerSettings>;
 
-/** The settings of a manager that matter in a living cluster. Those of table default count when it is made, and one of them is a secret. */
+/** The manager's settings that a move compares. Those of table default are left out: most matter only when it is made, and one is a secret. */
 export function settingsOf(config: Pick<PmConfig, ManagerKey>): Settings {
   const keys = Object.keys(managerSettings({ replaceAfterSeconds: 0 })) as ManagerKey[];
   const lasting = keys.filter((key) => !key.startsWith('defaultTable'));
@@ -23,7 +23,7 @@ export interface HomeService {
   readonly home: Home;
   readonly calls: Calls;
   readonly settings: Settings;
-  /** For a node's manager while a PM process manages: that one's address. */
+  /** Set in a node's manager. Returns the address of the PM process that manages the cluster; undefined if none does. */
   readonly pmProcess?: (() => string | undefined) | undefined;
 }
 
@@ -34,7 +34,7 @@ export function homeHandlers({
   pmProcess,
 }: HomeService): UntypedServiceImplementation {
   const leave = calls.unary('Leave', WRITE, (request: LeaveRequest) => home.leave(request));
-  // A node knows the PM process by its session, which the move ends: a command that is repeated would not find the old home by it.
+  // Not forwarded: a node knows the PM process only by its session, which the move ends, so a repeated command would not find the old home.
   const refuse = calls.unary<LeaveRequest, Records>('Leave', OWN, () => {
     const why = `nothing was changed: a PM process manages this cluster, and must be named itself: --pm ${pmProcess?.()}`;
     throw new PmError('FAILED_PRECONDITION', why);

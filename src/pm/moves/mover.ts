@@ -1,5 +1,6 @@
 /**
- * Carries out what operators have asked for (operation.ts): a few copies at a time, planned anew whenever the last plan is used up.
+ * Carries out move, drain and rebalance operations (operation.ts), a few copies at a time. It plans again when the last plan is used up, or the
+ * running operations change.
  */
 import type { Env } from '../../env.js';
 import type { State } from '../model.js';

@@ -1,12 +1,12 @@
 /**
- * What an operator has asked for that takes a while: kept with the metadata before anything moves, so that the next PM goes on with it.
- * It says what is wanted and not what comes next: that is planned from how things stand (plan.ts). Plain data.
+ * An operator's request that takes a while. It is saved in the metadata before anything moves, so that the next leading PM continues it. It holds
+ * only the goal: the next steps are planned from the present state (plan.ts). Plain data.
  */
 export interface Operation {
   readonly id: number;
   /**
-   * `move`: one copy of a slot. `drain`: all of a node's. `rebalance`: until nodes hold about equally much. `split`: one slot in two.
-   * `merge`: one slot with the one that follows. `slots`: until the table has so many.
+   * `move`: move one copy of a slot. `drain`: move all copies off a node. `rebalance`: move copies until nodes hold about equally much. `split`:
+   * split one slot in two. `merge`: merge a slot with the next one. `slots`: split or merge until the table has `slots` slots.
    */
   readonly kind: 'move' | 'drain' | 'rebalance' | 'split' | 'merge' | 'slots';
   readonly state: 'running' | 'done' | 'cancelled';
@@ -24,15 +24,15 @@ export interface Operation {
   /** Keys and bytes of all these copies. Absent: begun by an earlier version. */
   readonly keys?: number;
   readonly bytes?: number;
-  /** Wall clock, for people. */
+  /** Wall clock; for display only. */
   readonly startedAtMs: number;
   readonly endedAtMs?: number;
 }
 
-/** How many ended operations are kept for people to look at. */
+/** How many ended operations are kept for listing. */
 const ENDED_MAX = 50;
 
-/** True for operations that change a table's number of slots (slots/slot-changer.ts) and move no copies. */
+/** True for operations that change a table's number of slots (slots/slot-changes.ts) and move no copies. */
 export function isOfSlots({ kind }: Pick<Operation, 'kind'>): boolean {
   return kind === 'split' || kind === 'merge' || kind === 'slots';
 }

@@ -1,7 +1,7 @@
 /**
- * Operations that operators start: empty a node, even out, move a copy, split and merge slots. Also their progress.
+ * Operations that operators start: drain a node, rebalance, move a copy, split and merge slots. Also their progress.
  *
- * Each is saved before anything moves (operation.ts). Asking for the same again answers the one that is running.
+ * Each is saved before anything moves (operation.ts). Repeating a request returns the operation that is running for it.
  */
 
 import { invariant } from '../../assert.js';
@@ -27,7 +27,7 @@ import { ended, isOfSlots, isRunning, type Operation, sameRunning, withOperation
 import type { Move } from './plan.js';
 import { movesFor } from './steps.js';
 
-/** What is asked for, before it is numbered and begun. */
+/** The fields that identify a request, before it gets an id. */
 type Wanted = Pick<Operation, 'kind' | 'nodeId' | 'groupId' | 'toNodeId' | 'tableId' | 'slots'>;
 
 /** Data that is moved, or left to be moved. */
@@ -37,7 +37,7 @@ export interface Amount {
   readonly bytes: number;
 }
 
-/** What an operation is about when it begins, and what begins with it. */
+/** The slots that a new operation affects, and the change that is committed with it. */
 interface Begun {
   readonly groupIds: readonly number[];
   readonly copies?: number;
@@ -46,12 +46,12 @@ interface Begun {
 
 export interface Rebalance {
   readonly moves: readonly Move[];
-  /** Undefined: nothing is to be moved, or it was only asked what would be. */
+  /** Undefined when nothing has to move, and in a dry run. */
   readonly operation: Operation | undefined;
 }
 
 export class Operations {
-  /** The least that was left of each running operation. */
+  /** The smallest remainder seen so far of each running operation, by its id (see `leftOf`). */
   private readonly least = new Map<number, Amount>();
 
   constructor(
@@ -83,7 +83,7 @@ export class Operations {
     });
   }
 
-  /** The node takes copies again; where it was being emptied, that ends. */
+  /** Lets the node take copies again, and cancels its drain if one is running. */
   async activate(word: string): Promise<NodeInfo> {
     const node = this.nodeChanges.node(word, 'alive');
     await this.catalog.commit((state) => {
@@ -119,7 +119,7 @@ export class Operations {
     });
   }
 
-  /** `dryRun`: only what would be moved. */
+  /** Starts a rebalance. With `dryRun` it only returns the planned moves. */
   async rebalance(dryRun: boolean): Promise<Rebalance> {
     await this.metadata.check();
     const { moves } = movesFor([{ ...SKETCH, kind: 'rebalance' }], this.catalog.reached(), this.view);
@@ -174,7 +174,7 @@ export class Operations {
     });
   }
 
-  /** No further copy begins to move; those on their way arrive. A node that was being emptied takes copies again. */
+  /** Cancels the operation: no further move begins, and those under way finish. A node that was being drained takes copies again. */
   async cancel(id: number): Promise<Operation> {
     const state = await this.catalog.commit((current) => {
       const operation = operationOf(current, id);
@@ -187,7 +187,7 @@ export class Operations {
     return operationOf(state, id);
   }
 
-  /** What is left to be moved, with copies on their way. It never grows, though data grows, and plans change, while copies move. */
+  /** What is left to move, moves under way included. The figures never rise, even if the data grows or the plan changes meanwhile. */
   leftOf(operation: Operation): Amount {
     if (!isRunning(operation)) {
       this.least.delete(operation.id);
@@ -272,7 +272,7 @@ export class Operations {
   }
 }
 
-/** Stands for an operation that has not begun, to plan it. */
+/** Placeholder fields, for planning an operation that has not begun. */
 const SKETCH = { id: 0, state: 'running', copies: 0, startedAtMs: 0 } as const;
 
 function idsOf(some: readonly { readonly groupId: number }[]): readonly number[] {

@@ -1,11 +1,11 @@
 /**
- * Which copies of slots should be elsewhere: off nodes that give theirs away, and from full nodes to empty ones. Pure: the same question
- * gets the same answer, and asked again after its moves were made it answers none.
+ * Plans moves of copies: off nodes that are being drained, and from full nodes to empty ones. Pure and deterministic; once its moves are made,
+ * planning again yields none.
  *
- * - A copy never goes where its slot has another one, on the node or on its machine; nor where it would share a zone or a host with more
- *   of them than before. Only a node that must be emptied may crowd others, for want of a better place.
+ * - A copy never goes where its slot has another one, on the node or on its machine; nor where it would share a zone or a host with more of them than
+ *   before. Only a copy from a drained node may do the latter, if there is no better place.
  * - The caller decides what a copy weighs. Nodes within `EVEN` of the average are even enough: moving data costs more than it brings.
- * - Each move that evens brings two nodes closer together and so makes the sum of the squared loads smaller: there is an end to them.
+ * - Each move that evens brings two nodes closer together and so makes the sum of the squared loads smaller: planning terminates.
  */
 import { invariant } from '../../assert.js';
 import type { Place } from '../plan.js';
@@ -33,7 +33,7 @@ export interface Move {
 
 const EVEN = 0.05;
 
-/** A node while the plan is made. Places are numbered: they are compared a hundred million times. */
+/** A node while the plan is made. Its machine, host and zone are numbers, not names: a large plan compares them a hundred million times. */
 interface Holder {
   readonly nodeId: number;
   readonly role: MoveNode['role'];
@@ -57,7 +57,7 @@ export interface MovePlan {
   readonly stuck: number;
 }
 
-/** `even`: full nodes give to empty ones, too. */
+/** With `even`, copies also move from full nodes to empty ones. */
 export function planMoves(
   nodes: readonly MoveNode[],
   groups: readonly MoveGroup[],
@@ -110,7 +110,7 @@ class Plan {
     this.takers.sort((a, b) => a.load - b.load || a.nodeId - b.nodeId);
   }
 
-  /** Answers how many copies have nowhere to go. */
+  /** Moves all copies off the nodes that are being drained. Returns how many have nowhere to go. */
   emptyThoseThatLeave(): number {
     let stuck = 0;
     for (const from of this.holders.filter(({ role }) => role === 'leaves')) {
@@ -143,7 +143,7 @@ class Plan {
     );
   }
 
-  /** One copy to the emptiest node that can take one; false: that would make nothing more even, or not by enough. */
+  /** Moves one copy to the emptiest node that can take one. Returns false if no move would improve the balance enough. */
   private giveOne(from: Holder, average: number): boolean {
     const isFull = from.load > average * (1 + EVEN);
     const crowdedZones = new Set<number>();
@@ -173,7 +173,7 @@ class Plan {
     if (origin !== to) origins.set(to, origin);
   }
 
-  /** Puts a taker whose load has changed where it belongs in the order. */
+  /** Restores the order of `takers` after this node's load has changed. */
   private settle(taker: Holder): void {
     let at = this.takers.indexOf(taker);
     if (at < 0) return;
@@ -187,7 +187,7 @@ class Plan {
   }
 }
 
-/** The copy that comes closest to `weight`, of those that bring the two nodes closer together and may go there. */
+/** The copy whose weight is closest to `weight`, among those that may go to `to` and would narrow the gap between the two nodes' loads. */
 function copyFor(from: Holder, to: Holder, weight: number): Draft | undefined {
   const gap = from.load - to.load;
   let best: Draft | undefined;
@@ -202,7 +202,7 @@ function copyFor(from: Holder, to: Holder, weight: number): Draft | undefined {
   return best;
 }
 
-/** Whether each of the node's copies would share the zone with more others than it does now. */
+/** Whether every copy on `from`, if moved to `zone`, would share its zone with more copies of its slot than it does now. */
 function isZoneCrowded(from: Holder, zone: number): boolean {
   if (zone === from.zone) return false;
   for (const { holders } of from.groups) {
@@ -232,7 +232,10 @@ function bestFor(draft: Draft, from: Holder, takers: readonly Holder[]): Holder 
   return best;
 }
 
-/** How closely `one` shares a place with the group's copies, that on `from` excepted. A shared machine is forbidden; a zone weighs more than all hosts. */
+/**
+ * A penalty for putting a copy on `one`, given the group's copies other than that on `from`. A shared machine is forbidden; a shared zone weighs more
+ * than all shared hosts.
+ */
 function crowding(one: Holder, { holders }: Draft, from: Holder): number {
   let sum = 0;
   for (const other of holders) {

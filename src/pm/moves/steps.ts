@@ -1,8 +1,8 @@
 /**
  * Which copies move next, for the running operations and the present state. Pure.
  *
- * A move is nothing but another desired member: the group's leader adds it, fills it and removes the old one, as for any other change of
- * members. So a group never has fewer copies on the way, and one that has lost its majority stays as it is.
+ * A move only replaces a desired member: the group's leader adds the new one, lets it catch up and removes the old one, as for any other change of
+ * members. So a group never has fewer copies during a move, and one that has lost its majority stays as it is.
  */
 import { desiredMembers, desiredNodeIds, hasMember, isAsDesired } from '../../cluster/group-members.js';
 import type { GroupInfo, TableInfo } from '../../cluster/topology.js';
@@ -16,9 +16,9 @@ import { type Move, type MoveGroup, type MoveNode, type MovePlan, planMoves } fr
 
 /** Copies that a node receives at once. */
 const ARRIVALS_MAX = 2;
-/** Slots that are smaller than this on average count little by their size. */
+/** While the average slot is smaller than this, size adds little to a copy's weight (see `shares`). */
 const BYTES_THAT_COUNT = 16 * 1024 * 1024;
-/** The same for commands a second. */
+/** While the average slot runs fewer commands a second than this, load adds little to a copy's weight. */
 const LOAD_THAT_COUNTS = 100;
 
 /** All moves that these operations still need. */
@@ -59,7 +59,7 @@ export function notBegun(moves: readonly Move[], state: State, view: NodesView):
   });
 }
 
-/** The moves that can begin now, of the first table that has any, as a change; undefined: all wait. */
+/** The change that begins the moves that can begin now, in the first table that has any. Undefined if all must wait. */
 export function beginMoves(moves: readonly Move[], state: State, view: NodesView): Change | undefined {
   const arrivals = arrivalsByNode(groupsOf(state), view);
   const nodes = nodesById(state);
@@ -156,7 +156,7 @@ function shares(amounts: readonly number[], thatCounts: number): readonly number
   return amounts.map((amount) => amount / unit);
 }
 
-/** How many desired members without a vote each node has. */
+/** How many copies each node is receiving: its desired members that are not voters yet. */
 function arrivalsByNode(groups: readonly GroupInfo[], view: NodesView): Map<number, number> {
   const arrivals = new Map<number, number>();
   for (const group of groups) {

@@ -1,8 +1,8 @@
 /**
  * Where to split a slot that keeps its leader busy, by the uses of keys that its leader has sampled; or why to leave it whole. Pure.
  *
- * A command, transaction or script over two slots costs several rounds instead of one entry: a cut that many of them would cross makes more work
- * than it takes away.
+ * A command, transaction or script over two slots costs several rounds instead of one entry: a split point (cut) that many of them would cross adds
+ * more work than it saves.
  */
 import { packed } from '../../bytes.js';
 import type { PossibleCut } from '../../cluster/activity.js';
@@ -19,7 +19,7 @@ const SIDE_MIN = 0.2;
 /** Why a slot stays whole. `together`: its keys are used together. `one-place`: most of the load is for one key, one hash tag, or the newest names. */
 export type WhyWhole = 'together' | 'one-place';
 
-/** The same for operators, with what helps. */
+/** Each reason as a text for operators, with a remedy. */
 export const WHOLE_TEXTS: Readonly<Record<WhyWhole, string>> = {
   together:
     'full; its keys are used together: hash tags, a table by range or a database of its own would part them',
@@ -29,7 +29,7 @@ export const WHOLE_TEXTS: Readonly<Record<WhyWhole, string>> = {
 
 export type BestCut = { readonly at: Position } | { readonly why: WhyWhole } | undefined;
 
-/** undefined: too little is known. */
+/** The most even split point that qualifies, or why none does. Undefined if there are too few samples. */
 export function bestCut(cuts: readonly PossibleCut[], { from, to }: Interval): BestCut {
   const known = cuts
     .map(({ at, atKey, ...uses }) => ({ ...uses, at: atKey.length > 0 ? packed(Buffer.from(atKey)) : at }))

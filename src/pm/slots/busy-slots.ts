@@ -1,5 +1,5 @@
 /**
- * Which slots keep their leaders busy, and which nodes have room, by what nodes report of their event loops (cluster/activity.ts). Pure.
+ * Which slots keep their leaders busy, and which nodes have spare capacity, by what nodes report of their event loops (cluster/activity.ts). Pure.
  *
  * A node reports how long its loop worked and how many commands each of its slots ran; a slot's share of the time is its share of the commands.
  * A slot is split only if it had a large share for half a minute, and merged only if it had a small one for minutes (slot-loads.ts).
@@ -14,7 +14,7 @@ const SPANS = 3;
 const ROOM_LOOP = 0.6;
 /** ... and its machine has this much of a core idle. */
 const ROOM_CORES = 0.5;
-/** Possible cuts that were reported longer ago are forgotten. */
+/** Split points that were reported longer ago are forgotten. */
 const CUTS_KEPT_MS = 60_000;
 
 type Reported = Pick<Activity, 'spanMs' | 'slots' | 'process'>;
@@ -51,7 +51,7 @@ export class BusySlots {
       if (cuts.length > 0) this.cuts.set(groupId, { atMs: nowMs, cuts });
   }
 
-  /** The share of its leader's time that the slot has had at least, for half a minute. */
+  /** The slot's lowest share of its leader's time in the last half minute. */
   lastingShareOf(groupId: number, nowMs: number): number {
     return this.lasting.of(groupId, nowMs) / 1000;
   }
@@ -61,7 +61,7 @@ export class BusySlots {
     return this.overMinutes.of(groupId, nowMs) / 1000;
   }
 
-  /** The share of the time that the node's loop has worked at least, for half a minute. */
+  /** The lowest utilization of the node's event loop in the last half minute. */
   loopOf(nodeId: number, nowMs: number): number {
     return this.nodes.of(nodeId, nowMs) / 1000;
   }

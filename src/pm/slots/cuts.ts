@@ -14,7 +14,7 @@ import { PmError } from '../errors.js';
 import { type Change, type State, tableNamed } from '../model.js';
 import { slotNamed } from '../slot-named.js';
 
-/** Cuts of one table at a time: during each, clients of the slot wait for a moment. */
+/** The most splits of one table at a time: during each, clients of the slot wait for a moment. */
 export const CUTS_AT_ONCE = 4;
 
 /** What slots' leaders report. */
@@ -79,7 +79,7 @@ export function sizeOf(table: TableInfo, slot: number, view: LeadersView): numbe
   return last - first + 1;
 }
 
-/** For a number of slots that an operator chose: PM merges none of them by itself (growth.ts). */
+/** Makes the table's present number of slots count as chosen by an operator: PM doesn't merge below it by itself (growth.ts). */
 export function asChosen({ chosenSlots: _older, ...table }: TableInfo): TableInfo {
   return table;
 }
@@ -95,7 +95,7 @@ export function withCuts({ cluster }: State, table: TableInfo, wanted: readonly 
   };
 }
 
-/** Cuts of the largest slots that aren't changing: as many as may begin now for the table to get `wanted` slots. */
+/** Splits of the largest slots that aren't changing: as many as may begin now for the table to get `wanted` slots. */
 export function nextCuts(table: TableInfo, wanted: number, view: LeadersView): readonly WantedCut[] {
   const { cuts = [], groups, slots } = table;
   const room = Math.min(CUTS_AT_ONCE, wanted - slots) - cuts.length;
@@ -111,7 +111,7 @@ export function nextCuts(table: TableInfo, wanted: number, view: LeadersView): r
     .map(({ groupId, at }) => ({ groupId, at }));
 }
 
-/** The change that adds the new slots of the first table where slots have been split; undefined: none has. */
+/** The change that records finished splits, in the first table that has any; undefined if there are none. */
 export function doneCuts(
   state: State,
   votersOf: (groupId: number) => readonly GroupMember[] | undefined,

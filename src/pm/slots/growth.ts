@@ -37,9 +37,9 @@ export interface GrowthLimits {
 
 /** Two neighbours that together have less than this share of a limit are merged. */
 const SMALL = 0.25;
-/** After a change loads over minutes need this long to show what a slot has now. */
+/** After a split or merge, the averages of load need this long to reflect the new slots. */
 const LOADS_MS = 600_000;
-/** After a split the halves need this long: they get different leaders first (balancer.ts), then half a minute shows how busy these are. */
+/** After a split the halves aren't judged as busy for this long: they first get different leaders (balancer.ts), then half a minute is measured. */
 const BUSY_REST_MS = 60_000;
 
 export class Growth implements Planner {
@@ -89,7 +89,7 @@ export class Growth implements Planner {
     return undefined;
   }
 
-  /** Why a slot that has too much to do isn't split; undefined when it has not too much, or will be split. */
+  /** Why an overloaded slot isn't split; undefined if it isn't overloaded, or no reason is known. */
   whyWhole(table: TableInfo, groupId: number): WhyWhole | undefined {
     if (this.loadShareOf(groupId) <= 1) return undefined;
     const best = this.bestCutOf(table, groupId);
@@ -107,7 +107,7 @@ export class Growth implements Planner {
     return merges.length > 0 ? withMerges(table, merges) : undefined;
   }
 
-  /** Cuts of the slots beyond a limit, those furthest beyond it first. */
+  /** Splits of the slots beyond a limit, those furthest beyond it first. */
   private outgrown(state: State, table: TableInfo): readonly WantedCut[] {
     const room = Math.min(CUTS_AT_ONCE, this.limits.slots - table.slots);
     return table.groups
@@ -132,7 +132,7 @@ export class Growth implements Planner {
   private cutForLoad(table: TableInfo, groupId: number, middle: Position | undefined): Position | undefined {
     const best = this.bestCutOf(table, groupId);
     if (best !== undefined) return 'at' in best ? best.at : undefined;
-    // The limit on commands also holds for nodes that aren't busy, and for those that report nothing of their keys' use.
+    // Without samples of key use, a slot over the limit of commands a second is split in the middle.
     return this.opsShareOf(groupId) > 1 ? middle : undefined;
   }
 
@@ -140,7 +140,7 @@ export class Growth implements Planner {
     return bestCut(this.view.busySlots.cutsOf(groupId), intervalOfGroup(table, groupId)!);
   }
 
-  /** Whether another node has room for a part of the load. The limit on commands doesn't ask for that. */
+  /** Whether another node has capacity for a part of the load. Always true for a slot over the limit of commands a second. */
   private hasHelp({ nodes }: State, groupId: number): boolean {
     if (this.opsShareOf(groupId) > 1) return true;
     const leaderId = this.view.leaderOf(groupId)?.nodeId;

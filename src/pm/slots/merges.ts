@@ -1,8 +1,9 @@
 /**
  * Merges slots: which neighbours are to be merged, and what the table looks like afterwards. Pure.
  *
- * As with cuts, PM commits a desired state (Merge), and the groups' logs decide. The slot with the lower number stays; the other one's group is
- * `guestId`. Each copy takes in the one beside it, so PM first moves the copies of both slots to the same nodes.
+ * As with splits, PM commits a desired state (Merge), and the groups' logs decide. The slot with the lower number stays (the target); the other is
+ * the source (`guestId`). Each replica of the target absorbs the source's replica on the same node, so PM first moves the source's replicas to the
+ * target's nodes.
  */
 import { invariant } from '../../assert.js';
 import { changingGroups } from '../../cluster/changing-groups.js';
@@ -59,7 +60,7 @@ export function nextMerges(
   return chosen;
 }
 
-/** All pairs of neighbours, sorted by their common size, then by their keys. */
+/** All pairs of neighbours, sorted by their combined size, then by their keys. */
 function pairsOf(table: TableInfo, view: LeadersView): readonly Merge[] {
   const pairs = table.groups.flatMap((_, slot) => {
     const next = slotAfter(table, slot);
@@ -77,7 +78,7 @@ function mergeOfTwo({ groups }: TableInfo, slot: number, next: number): Merge {
   return { groupId: host.groupId, guestId: guest.groupId };
 }
 
-/** The change that removes the merged slot of the first table where a merge is complete; undefined: none is. */
+/** The change that removes the source slot of the first merge that is complete; undefined if none is. */
 export function doneMerges(state: State, view: NodesView): Change | undefined {
   for (const table of state.tables) {
     const done = table.merges?.find((merge) => isDone(table, merge, view));
@@ -86,14 +87,14 @@ export function doneMerges(state: State, view: NodesView): Change | undefined {
   return undefined;
 }
 
-/** Whether each copy has taken in the one beside it. A copy whose node is down does that when it is back, or another takes its place. */
+/** Whether every voter of the target reports the joined interval. One whose node is down delays that until it is back or replaced. */
 function isDone(table: TableInfo, { groupId, guestId }: Merge, view: NodesView): boolean {
   const both = textOf(joined(intervalOfGroup(table, groupId)!, intervalOfGroup(table, guestId)!));
   const voters = view.leaderOf(groupId)?.report.configuration?.voters;
   return voters?.every(({ nodeId }) => view.replicaOf(nodeId, groupId)?.keysOf === both) === true;
 }
 
-/** Moves the copies of a slot that is to go to the nodes of the slot that stays; undefined when all are there. */
+/** The change that moves a source's replicas to its target's nodes; undefined if no merge needs that and is ready for it. */
 export function alignedCopies(state: State, view: NodesView): Change | undefined {
   for (const table of state.tables) {
     for (const { groupId, guestId } of table.merges ?? []) {

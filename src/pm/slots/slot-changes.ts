@@ -31,7 +31,7 @@ export class SlotChanges implements Planner {
     return change && { change };
   }
 
-  /** The change for slots that have been split or merged, which all nodes have to know. */
+  /** The next change for splits and merges under way: it records one that has finished, or moves replicas for a merge. */
   private finished(state: State): Change | undefined {
     const { nodeRegistry } = this;
     if (!state.tables.some((table) => changingGroups(table).size > 0)) return undefined;
@@ -56,7 +56,7 @@ export class SlotChanges implements Planner {
   }
 }
 
-/** Cuts where there are too few, merges where there are too many; one kind after the other. */
+/** Splits if the table has too few slots, merges if it has too many; never both kinds at once. */
 function towards(state: State, table: TableInfo, wanted: number, view: LeadersView): Change | undefined {
   const { cuts = [], merges = [] } = table;
   const split = merges.length === 0 ? nextCuts(table, wanted, view) : [];

@@ -1,4 +1,4 @@
-/** How far an operation is that changes the number of a table's slots, and whether there may be one. */
+/** Progress of an operation that changes a table's number of slots, and whether all nodes support such operations. */
 
 import { changingGroups } from '../../cluster/changing-groups.js';
 import { FIRST_LEVEL, SPLITS_LEVEL } from '../../cluster/features.js';
