@@ -32,8 +32,14 @@ export class Bounds {
       raft.memoryBytesMax + raft.uncommittedBytesMax + raft.inflightBytesMax + SLACK_BYTES + 64 * unsettled;
     this.hold(slot, 'bytes of entries in memory', tailBytes(slot), memoryMax);
     // The last steps of units are taken in beyond the bound: they let others go on.
-    const requestsMax = outstandingRequestsMax + slot.state.locks.ending.size + formerReleases(slot);
-    this.hold(slot, 'requests', slot.requests.outstanding, requestsMax);
+    const { outstanding } = slot.requests;
+    if (outstanding > outstandingRequestsMax)
+      this.hold(
+        slot,
+        'requests',
+        outstanding,
+        outstandingRequestsMax + slot.state.locks.ending.size + formerReleases(slot),
+      );
     // Of an async group also those that are written.
     const copies = slot.descriptor.isAsync ? 2 : 1;
     this.hold(slot, 'entries to be applied', queuedEntries(slot), copies * unsettled + 1);
@@ -54,7 +60,6 @@ export class Bounds {
 
 /** Last steps of units that this replica logged as a leader in the past, and still has to answer: `locks.ending` forgets them with the leadership. */
 function formerReleases(slot: NodeSlot): number {
-  if (slot.requests.pendingEntries === 0) return 0;
   return [...slot.requests['pending']]
     .filter(({ term }) => !slot.isLeader || term !== slot.raft.term)
     .flatMap(({ writes }) => writes)
