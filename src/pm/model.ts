@@ -178,8 +178,9 @@ export function writesOf(
     writes.push({ kind: 'delete', key: NODE_PREFIX + removeNode.nodeId });
     writes.push({ kind: 'put', key: REMOVED_PREFIX + removeNode.nodeId, value: JSON.stringify(removeNode) });
   }
-  if (putTable) pushAll(writes, tableWrites(putTable));
-  const dropped = before.tables.find(({ tableId }) => tableId === dropTableId);
+  const stored = (id: number | undefined) => before.tables.find(({ tableId }) => tableId === id);
+  if (putTable) pushAll(writes, tableWrites(putTable, stored(putTable.tableId)));
+  const dropped = stored(dropTableId);
   if (dropped) pushAll(writes, tableDeletes(dropped));
   return writes;
 }

@@ -32,7 +32,8 @@ export function isInParts({ groups }: TableInfo): boolean {
   return groups.length > GROUPS_A_RECORD;
 }
 
-export function tableWrites(table: TableInfo): readonly StoreWrite[] {
+/** `before`: the table as it is stored now. Parts that merges have emptied are deleted. */
+export function tableWrites(table: TableInfo, before?: TableInfo): readonly StoreWrite[] {
   const { name, slots, groups } = table;
   invariant(groups.length === slots, 'a table has another number of groups than of slots', {
     name,
@@ -45,17 +46,22 @@ export function tableWrites(table: TableInfo): readonly StoreWrite[] {
     ...{ kind: 'put', key },
     value: JSON.stringify({ ...table, groups } satisfies StoredTable),
   });
-  if (!isInParts(table)) return [own(rows)];
-  const parts = partKeys(table).map((part, at): StoreWrite => {
+  const keys = partKeys(table);
+  const emptied = (before === undefined ? [] : partKeys(before)).slice(keys.length).map(deletion);
+  if (!isInParts(table)) return [own(rows), ...emptied];
+  const parts = keys.map((part, at): StoreWrite => {
     const some = rows.slice(at * GROUPS_A_RECORD, (at + 1) * GROUPS_A_RECORD);
     return { kind: 'put', key: part, value: JSON.stringify(some) };
   });
-  return [own([]), ...parts];
+  return [own([]), ...parts, ...emptied];
 }
 
 export function tableDeletes(table: TableInfo): readonly StoreWrite[] {
-  const keys = [TABLE_PREFIX + table.tableId, ...(isInParts(table) ? partKeys(table) : [])];
-  return keys.map((key) => ({ kind: 'delete', key }));
+  return [TABLE_PREFIX + table.tableId, ...partKeys(table)].map(deletion);
+}
+
+function deletion(key: string): StoreWrite {
+  return { kind: 'delete', key };
 }
 
 /** Sorted by id. */
@@ -63,7 +69,7 @@ export function decodeTables(records: readonly StoreRecord[]): readonly TableInf
   const byKey = new Map(records.map((record) => [record.key, record]));
   const decode = (record: StoreRecord): TableInfo => {
     const table = decodeOwn(record);
-    return table.groups.length > 0 ? table : { ...table, groups: groupsInParts(table.tableId, byKey) };
+    return table.groups.length > 0 ? table : { ...table, groups: groupsInParts(table, byKey) };
   };
   return records
     .filter(({ key }) => key.startsWith(TABLE_PREFIX))
@@ -87,17 +93,19 @@ function once<T>(decode: (value: string) => T): (record: StoreRecord) => T {
   };
 }
 
-function groupsInParts(tableId: number, byKey: ReadonlyMap<string, StoreRecord>): readonly GroupInfo[] {
+/** The number of slots says which parts count: 859279b left emptied ones in the store. */
+function groupsInParts(table: TableInfo, byKey: ReadonlyMap<string, StoreRecord>): readonly GroupInfo[] {
   const groups: GroupInfo[] = [];
-  for (let part = 0; ; part++) {
-    const record = byKey.get(partKey(tableId, part));
-    if (record === undefined) return groups;
-    pushAll(groups, decodePart(record));
+  for (const key of partKeys(table)) {
+    const record = byKey.get(key);
+    if (record !== undefined) pushAll(groups, decodePart(record));
   }
+  return groups;
 }
 
-function partKeys({ tableId, groups }: TableInfo): readonly string[] {
-  const count = Math.ceil(groups.length / GROUPS_A_RECORD);
+/** None for a table whose groups are in its own record. */
+function partKeys({ tableId, slots }: TableInfo): readonly string[] {
+  const count = slots > GROUPS_A_RECORD ? Math.ceil(slots / GROUPS_A_RECORD) : 0;
   return Array.from({ length: count }, (_, part) => partKey(tableId, part));
 }
 

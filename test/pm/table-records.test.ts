@@ -37,6 +37,15 @@ test('a table comes back as it was, in one record or in parts, and only one in p
   }
 });
 
+test('a merge that empties a part deletes it, and a part that an earlier version has left is not read', () => {
+  const [large, merged] = [tableOf(2 * GROUPS_A_RECORD + 1), tableOf(2 * GROUPS_A_RECORD)];
+  const state = stateWith([large]);
+  const stored = recordsOf(writesOf(state.cluster, { putTable: large }, state));
+  const writes = writesOf(state.cluster, { putTable: merged }, state);
+  assert.deepEqual(writes.at(-1), { kind: 'delete', key: stored.at(-1)!.key });
+  assert.deepEqual(decodeState([...recordsOf(writes), stored.at(-1)!])?.tables, [merged]);
+});
+
 test('what is dropped leaves nothing behind', () => {
   const state = stateWith([tableOf(3000)]);
   const puts = writesOf(state.cluster, { putTable: tableOf(3000) }, state).slice(1);
