@@ -96,10 +96,22 @@ export function replacementOf(
   by: number | undefined,
   view: NodesView,
 ): Change | undefined {
-  const table = state.tables.find(({ groups }) =>
-    groups.some((group) => desiredNodeIds(group).includes(nodeId)),
-  );
-  if (table === undefined) return undefined;
+  const [table] = tablesDesiring(state, nodeId);
+  return table && replacementIn(table, state, nodeId, by, view);
+}
+
+export function tablesDesiring({ tables }: State, nodeId: number): readonly TableInfo[] {
+  return tables.filter(({ groups }) => groups.some((group) => desiredNodeIds(group).includes(nodeId)));
+}
+
+/** The same change for one table. Throws when one of its slots has no machine for the copy. */
+export function replacementIn(
+  table: TableInfo,
+  state: State,
+  nodeId: number,
+  by: number | undefined,
+  view: NodesView,
+): Change {
   const fewer = isManagerTable(table) ? fewerManagerCopies(state, nodeId, view) : undefined;
   if (fewer !== undefined) return fewer;
   const nodes = state.nodes.map((node) => ({

@@ -3,11 +3,13 @@
  * Its record stays, so if it does come back it can take replicas again.
  *
  * One node at a time, and none while several are down: that looks like a network partition, or a site without power, and moving all data about would
- * make it worse. The time counts from when this PM, while leading, first saw the node down, so a new leading PM waits the whole time again.
+ * make it worse. The time counts from when this PM, while leading, first saw the node as the only one down, so a new leading PM waits the whole time
+ * again. So does the last node to boot after an outage, unless it had been down alone for half of the time before.
  */
 import type { Env } from '../env.js';
-import { groupsOf, type State } from './model.js';
-import { countsOn, type NodesView, replacementOf } from './node-removal.js';
+import { PmError } from './errors.js';
+import { type Change, groupsOf, type State } from './model.js';
+import { countsOn, type NodesView, replacementIn, tablesDesiring } from './node-removal.js';
 import { replicasByNode } from './plan.js';
 import type { Planner, Step } from './planning.js';
 import { refuseWithoutMajority } from './quorum.js';
@@ -15,7 +17,7 @@ import { refuseWithoutMajority } from './quorum.js';
 export class Repairs implements Planner {
   readonly waiting = 'replicas of a lost node are not made anew yet';
   readonly isUrgent = false;
-  private readonly awaySinceMs = new Map<number, number>();
+  private away: { readonly nodeId: number; readonly sinceMs: number } | undefined;
 
   constructor(
     private readonly env: Pick<Env, 'monotonicMs'>,
@@ -28,13 +30,28 @@ export class Repairs implements Planner {
     const nodeId = this.afterMs === 0 ? undefined : this.lostNode(state);
     if (nodeId === undefined) return undefined;
     refuseWithoutMajority(state, this.view, (group) => countsOn(group, nodeId, this.view));
-    const change = replacementOf(state, nodeId, undefined, this.view);
+    const change = this.nextReplacement(state, nodeId);
     const table = change?.putTable?.name;
     return change && { change, done: ['replicas of a lost node are made anew on others', { nodeId, table }] };
   }
 
   forget(): void {
-    this.awaySinceMs.clear();
+    this.away = undefined;
+  }
+
+  /** A table that has no machine to spare doesn't hold up the others. Its refusal is thrown when only such tables are left. */
+  private nextReplacement(state: State, nodeId: number): Change | undefined {
+    let refusal: PmError | undefined;
+    for (const table of tablesDesiring(state, nodeId)) {
+      try {
+        return replacementIn(table, state, nodeId, undefined, this.view);
+      } catch (why) {
+        if (!(why instanceof PmError)) throw why;
+        refusal ??= why;
+      }
+    }
+    if (refusal !== undefined) throw refusal;
+    return undefined;
   }
 
   /** The node to replace: the only one with replicas that is down, once it has been down for `afterMs` or has a successor. */
@@ -44,11 +61,14 @@ export class Repairs implements Planner {
     const away = state.nodes
       .map(({ nodeId }) => nodeId)
       .filter((id) => held.has(id) && !this.view.isAlive(id));
-    for (const nodeId of this.awaySinceMs.keys()) if (!away.includes(nodeId)) this.awaySinceMs.delete(nodeId);
-    for (const nodeId of away) if (!this.awaySinceMs.has(nodeId)) this.awaySinceMs.set(nodeId, nowMs);
-    const [lost, another] = away;
-    if (lost === undefined || another !== undefined) return undefined;
-    const isDue = nowMs - this.awaySinceMs.get(lost)! >= this.afterMs;
+    const lost = away.length === 1 ? away[0] : undefined;
+    if (this.away !== undefined && this.away.nodeId !== lost) {
+      const wasLostBefore = away.includes(this.away.nodeId) && nowMs - this.away.sinceMs >= this.afterMs / 2;
+      if (!wasLostBefore) this.forget();
+    }
+    if (lost === undefined) return undefined;
+    this.away ??= { nodeId: lost, sinceMs: nowMs };
+    const isDue = nowMs - this.away.sinceMs >= this.afterMs;
     return isDue || this.hasSuccessor(state, lost) ? lost : undefined;
   }
 

@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import { desiredMembers, desiredNodeIds } from '../../src/cluster/group-members.js';
 import type { GroupInfo, GroupMember } from '../../src/cluster/topology.js';
 import { PmError } from '../../src/pm/errors.js';
+import { tablesDesiring } from '../../src/pm/node-removal.js';
 import { World, type WorldNode, type WorldPm } from './world.js';
 
 interface Cluster {
@@ -53,6 +54,17 @@ function kill({ pm, nodes }: Cluster, nodeId: number): void {
   const node = nodes.find((one) => one.nodeId === nodeId)!;
   node.end('killed');
   pm.manager.closeSession(node);
+}
+
+async function pass(cluster: Cluster, seconds: number): Promise<void> {
+  for (let second = 0; second < seconds; second++) {
+    report(cluster);
+    await cluster.world.clock.pass(1000);
+  }
+}
+
+function isDesired({ pm }: Cluster, nodeId: number): boolean {
+  return tablesDesiring(pm.manager.state(), nodeId).length > 0;
 }
 
 function refusal(code: string, message: RegExp): (error: unknown) => boolean {
@@ -205,27 +217,47 @@ test('of two nodes of one name the lost one is replaced by the one that lives', 
 
 test('a node that stays away has its replicas made anew by itself, but not while several are away', async () => {
   const cluster = await clusterOf(['a', 'b', 'c', 'd', 'e'], 60_000);
-  const pass = async (seconds: number): Promise<void> => {
-    for (let second = 0; second < seconds; second++) {
-      report(cluster);
-      await cluster.world.clock.pass(1000);
-    }
-  };
-  const isWished = (nodeId: number): boolean =>
-    groupsOf(cluster).some((group) => desiredNodeIds(group).includes(nodeId));
   kill(cluster, 2);
-  await pass(50);
-  assert.ok(isWished(2), 'it may come back');
+  await pass(cluster, 50);
+  assert.ok(isDesired(cluster, 2), 'it may come back');
   kill(cluster, 3);
-  await pass(70);
-  assert.ok(isWished(2) && isWished(3), 'two at once look like a network that is cut');
+  await pass(cluster, 70);
+  assert.ok(isDesired(cluster, 2) && isDesired(cluster, 3), 'two at once look like a network that is cut');
   await assert.rejects(
     cluster.world.clock.settle(cluster.pm.manager.nodeChanges.replace('c', '')),
     refusal('FAILED_PRECONDITION', /1 of 3 copies: start b or c again, .* talus slot recover default/),
   );
   cluster.nodes.push(await cluster.world.node(cluster.pm, 'c', 7020));
-  await pass(5);
-  assert.ok(!isWished(2));
+  await pass(cluster, 5);
+  assert.ok(!isDesired(cluster, 2));
+});
+
+test('after a long outage the last node to boot is not taken for lost', async () => {
+  const cluster = await clusterOf(['a', 'b', 'c', 'd'], 60_000);
+  kill(cluster, 2);
+  await pass(cluster, 2);
+  kill(cluster, 3);
+  await pass(cluster, 70);
+  cluster.nodes.push(await cluster.world.node(cluster.pm, 'c', 7020));
+  await pass(cluster, 50);
+  assert.ok(isDesired(cluster, 2));
+  await pass(cluster, 15);
+  assert.ok(!isDesired(cluster, 2));
+});
+
+test('a table without a machine to spare does not hold up the repair of later ones', async () => {
+  const cluster = await clusterOf(['a', 'b', 'c', 'd', 'e'], 10_000);
+  const { world, pm } = cluster;
+  await world.clock.settle(
+    pm.manager.createTable({ name: 'everywhere', slots: 1, replicas: 5, mode: 'quorum' }),
+  );
+  await world.clock.settle(pm.manager.createTable({ name: 'later', slots: 5, replicas: 3, mode: 'quorum' }));
+  const tablesOn = (nodeId: number): readonly string[] =>
+    tablesDesiring(pm.manager.state(), nodeId).map(({ name }) => name);
+  assert.deepEqual(tablesOn(2), ['default', 'everywhere', 'later']);
+  kill(cluster, 2);
+  await pass(cluster, 20);
+  assert.deepEqual(tablesOn(2), ['everywhere']);
 });
 
 test('a node that is started again without its disk gets the copies of the lost one at once; another at its address does not', async () => {
