@@ -156,7 +156,8 @@ export function resizeOf(
     const isKept = table.replicas === replicas && wantedCopies(table) === wanted;
     return isKept ? undefined : { putTable: after };
   }
-  refuseWithoutMajority(state, nodeRegistry, (group) => table.groups.includes(group));
+  const own = new Set(table.groups);
+  refuseWithoutMajority(state, nodeRegistry, (group) => own.has(group));
   if (replicas > machines && lengths.some((length) => length < replicas)) {
     const why = `some slots of ${name} lack copies, and only ${machines} machines are there to take them`;
     throw new PmError('FAILED_PRECONDITION', `${why}: start another node first`);

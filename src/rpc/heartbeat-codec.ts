@@ -7,7 +7,7 @@
  *   busy: the node will send nothing for this many tenths of a second; missing: 0. Then the time in slots of which the node has a replica
  *   (node/peers/heartbeat-content.ts).
  *
- * Raft's messages on the same lane begin with their version, which is never 0 (codec.ts). Later versions may append.
+ * Raft's messages on the same lane begin with their version, which is never 0 (codec.ts).
  */
 import { ByteReader, ByteWriter, FormatError } from '../bytes.js';
 

@@ -6,7 +6,7 @@ import type { TableInfo } from '../../src/cluster/topology.js';
 import { placeOf } from '../../src/latency-scale.js';
 import { History, stepOf } from '../../src/pm/board/history.js';
 import { HOUR_MS, STEP_MS, STEPS } from '../../src/pm/board/series.js';
-import { HEAT_STEP_MS, slotsPerRow } from '../../src/pm/board/slot-heat.js';
+import { HEAT_STEP_MS, SlotHeat, slotsPerRow } from '../../src/pm/board/slot-heat.js';
 
 const SECOND = 1000;
 
@@ -126,4 +126,18 @@ test('slow commands of all nodes are one list, the newest first', () => {
     ],
   );
   assert.equal(history.slow.length, 256);
+});
+
+test('a slot that a split has made gets a row of heat, and the others keep their history', () => {
+  const heat = new SlotHeat();
+  const tablesOf = (...groupIds: number[]) => [
+    { tableId: 0, groups: groupIds.map((groupId) => ({ groupId })) },
+  ];
+  const ran = (groupId: number, commands: number) => [{ groupId, commands }];
+  heat.add(1000, 1000, ran(1, 5), tablesOf(1));
+  heat.add(2000, 1000, ran(2, 7), tablesOf(1, 2));
+  assert.deepEqual(
+    heat.of(0).map((row) => row.at(0)),
+    [5, 7],
+  );
 });

@@ -56,6 +56,7 @@ test('the page is there, nobody else may read or frame it, and /metrics stays', 
   assert.equal(page.headers['access-control-allow-origin'], undefined);
   assert.equal((await ask(pm, '/board/../package.json')).status, 404);
   assert.match((await ask(pm, '/metrics')).body, /^talus_pm_leading \d$/m);
+  assert.equal((await ask(pm, '/board/constructor')).status, 404);
   assert.equal((await ask(pm, '/elsewhere')).status, 404);
 });
 

@@ -92,7 +92,7 @@ export class BoardHttp {
   }
 
   private file(name: string): Answer {
-    const type = FILES[name];
+    const type = Object.hasOwn(FILES, name) ? FILES[name] : undefined;
     if (type === undefined) throw new HttpError(404, 'there is no such file');
     let body = this.files.get(name);
     if (body === undefined) {

@@ -34,18 +34,24 @@ export class SlotHeat {
   }
 
   private follow(tables: readonly TablePlace[]): void {
+    const before = this.places;
+    const continued = new Set<Series>();
     this.tables = tables;
     this.places = new Map();
-    const kept = tables.slice(0, TABLES_MAX);
-    for (const tableId of this.rows.keys())
-      if (!kept.some((table) => table.tableId === tableId)) this.rows.delete(tableId);
-    for (const { tableId, groups } of kept) {
+    this.rows.clear();
+    for (const { tableId, groups } of tables.slice(0, TABLES_MAX)) {
       const perRow = slotsPerRow(groups.length);
-      const length = Math.ceil(groups.length / perRow);
-      const rows = this.rows.get(tableId) ?? Array.from({ length }, () => new Series(HEAT_STEPS));
+      const rows: Series[] = [];
+      for (const [slot, { groupId }] of groups.entries()) {
+        // Splits and merges change the rows. Each goes on with the history of its first slot, unless another row has taken that.
+        if (slot % perRow === 0) {
+          const known = before.get(groupId);
+          rows.push(known === undefined || continued.has(known) ? new Series(HEAT_STEPS) : known);
+          continued.add(rows.at(-1)!);
+        }
+        this.places.set(groupId, rows.at(-1)!);
+      }
       this.rows.set(tableId, rows);
-      for (const [slot, { groupId }] of groups.entries())
-        this.places.set(groupId, rows[Math.floor(slot / perRow)]!);
     }
   }
 }
