@@ -295,7 +295,7 @@ class Lines {
 
   /** Without a goal. */
   private async besideKvrocks(): Promise<void> {
-    await this.withFleet('11', ['kvrocks-wait'], async (peers) => {
+    await this.withFleet('11', ['kvrocks'], async (peers) => {
       for (const connections of [50, 200]) await this.compare(peers, { connections });
     });
   }

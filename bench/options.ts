@@ -12,7 +12,7 @@ export const PEERS = [
   'talus-async',
   'released',
   '859279b',
-  'kvrocks-wait',
+  'kvrocks',
 ] as const;
 
 export interface PeersOptions {

@@ -1,5 +1,5 @@
 /**
- * Kvrocks with two replicas, each syncing its write-ahead log before it answers, and `WAIT 1` behind each write: as redis.ts does it for Redis.
+ * Kvrocks with two replicas, syncing its write-ahead log before it answers. Without WAIT: with it a load of 50 connections on Kvrocks 2.14 never ended.
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,13 +17,13 @@ export class KvrocksServers implements Servers {
   constructor(private readonly folder: string) {}
 
   async peer(name: string): Promise<Peer | undefined> {
-    if (name !== 'kvrocks-wait') return undefined;
+    if (name !== 'kvrocks') return undefined;
     if (this.children.length === 0) await this.start();
     return {
       name,
-      promise: 'on the disk of one, acknowledged by a second (WAIT 1); may be lost at a fail-over',
+      promise: 'on the disk of one; lost when it is',
       protocol: 'resp',
-      wait: true,
+      wait: false,
       targets: async () => [{ host: '127.0.0.1', port: this.port }],
       pids: () => this.children.map(({ pid }) => pid),
     };
