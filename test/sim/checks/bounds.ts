@@ -14,6 +14,9 @@ const PENDING_MAX = 4000;
 const SLACK_BYTES = 256 * 1024;
 
 export class Bounds {
+  /** What each replica had in memory when it was opened. */
+  private readonly opened = new WeakMap<NodeSlot, { readonly lastIndex: number; readonly bytes: number }>();
+
   constructor(
     private readonly tell: Tell,
     private readonly settings: NodeSettings['slot'],
@@ -30,7 +33,7 @@ export class Bounds {
     // A leader's own unanswered proposals, or what a follower takes from its leader while it lags (Follower.overloaded).
     const memoryMax =
       raft.memoryBytesMax + raft.uncommittedBytesMax + raft.inflightBytesMax + SLACK_BYTES + 64 * unsettled;
-    this.hold(slot, 'bytes of entries in memory', tailBytes(slot), memoryMax);
+    this.hold(slot, 'bytes of entries in memory', tailBytes(slot), memoryMax + this.replayedBytes(slot));
     // The last steps of units are taken in beyond the bound: they let others go on.
     const { outstanding } = slot.requests;
     if (outstanding > outstandingRequestsMax)
@@ -50,6 +53,14 @@ export class Bounds {
         progress['inflightBytes'],
         raft.inflightBytesMax + raft.appendBytesMax + SLACK_BYTES,
       );
+  }
+
+  /** A restart brings all entries behind the checkpoint into memory (docs/raft.md): checkpoints bound those, until they are applied again. */
+  private replayedBytes(slot: NodeSlot): number {
+    if (!this.opened.has(slot))
+      this.opened.set(slot, { lastIndex: raftState(slot).log.lastIndex, bytes: tailBytes(slot) });
+    const { lastIndex, bytes } = this.opened.get(slot)!;
+    return settledIndex(slot) < lastIndex ? bytes : 0;
   }
 
   private hold(slot: NodeSlot, what: string, value: number, most: number): void {
