@@ -26,7 +26,7 @@ type RunOnSlot = (slot: number, row: CommandRow, argv: Args) => Promise<Reply>;
 /** How long to wait for unknown leaders. Less than clients wait for CLUSTER SLOTS: ioredis allows a second. */
 const LEADERS_ASKED_MS = 500;
 const POSITIONS_PER_HASH = 4294967296;
-/** Placeholder for a missing table; `run` then answers the error. */
+/** The layout of a table that is missing: `run` then answers the error. */
 const NO_TABLE: Slots = { slots: 1, groups: [] };
 
 /** Forty hex digits that stay the same for a node's life. */

@@ -272,7 +272,7 @@ export class Operations {
   }
 }
 
-/** Placeholder fields, for planning an operation that has not begun. */
+/** The fields of an operation that is only planned, and has not begun. */
 const SKETCH = { id: 0, state: 'running', copies: 0, startedAtMs: 0 } as const;
 
 function idsOf(some: readonly { readonly groupId: number }[]): readonly number[] {
