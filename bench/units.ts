@@ -15,6 +15,8 @@ import { saveResults } from './results.js';
 import { type UnitLoad, unitLoads } from './unit-loads.js';
 
 const WARM_MS = 500;
+/** A few hundred jobs are done before the nodes' code is compiled, at less than half the speed. */
+const JOBS = 3000;
 const JOB_ADDERS = 20;
 const JOBS_AT_ONCE = 20;
 /** BullMQ's own. In braces it is a hash tag, which puts all of a queue into one slot. */
@@ -42,7 +44,7 @@ export async function runUnits(args: readonly string[]): Promise<Verdict> {
       seconds: { type: 'string', default: '3' },
       rounds: { type: 'string', default: '3' },
       only: { type: 'string', default: '' },
-      jobs: { type: 'string', default: '500' },
+      jobs: { type: 'string', default: String(JOBS) },
       slots: { type: 'string', default: '16' },
     },
   });
