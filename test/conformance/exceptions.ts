@@ -60,7 +60,7 @@ export const rowExceptions: ReadonlyMap<string, string> = new Map([
   ['acl|save', 'as above'],
   ['memory|stats', "tells of the node's memory what there is to tell"],
   ['monitor', 'has no reply but what others do'],
-  ['talus.range', 'our own (test/cluster/range-table.test.ts)'],
+  ['talus.range', 'our own (test/cluster/range-table.long.ts)'],
   ['sync', 'answers with an RDB, which is no reply (test/transfer/redis-cli.test.ts)'],
   ['psync', 'refused: no Redis can follow a table'],
   ['replconf', 'what comes before SYNC'],
