@@ -13,7 +13,7 @@ const GROUPS: readonly (readonly [CommandRow['group'], string])[] = [
   ['hash', 'Hashes'],
   ['set', 'Sets'],
   ['sorted-set', 'Sorted sets'],
-  ['geo', 'Places on earth'],
+  ['geo', 'Geospatial indexes'],
   ['list', 'Lists'],
   ['stream', 'Streams'],
   ['json', 'JSON documents'],
@@ -34,15 +34,15 @@ const GROUPS: readonly (readonly [CommandRow['group'], string])[] = [
 
 const HEAD = `# Commands
 
-Behaviour, replies and error texts are those of Redis 7.2 unless this page says otherwise; \`test/conformance/\` compares them with a real Redis.
+Behaviour, replies (RESP2 and RESP3) and error texts are those of Redis 7.2 unless this page says otherwise; \`test/conformance/\` compares them with a real Redis.
 \`COMMAND DOCS\` tells what each command does, \`COMMAND INFO\` its arity, flags and keys.
 
 `;
 
 const LIST_HEAD = `## All commands
 
-Made from the command table (\`src/commands/table.ts\`); a test keeps the two equal. A command works on any keys, at once or not at all. Where they lie in
-several slots that costs more ([units](units.md)), and on the cluster port they are \`CROSSSLOT\`. The others are marked:
+A command is atomic over any keys. Keys in several slots cost more ([units](units.md)), and get \`CROSSSLOT\` on the cluster port. The
+exceptions are marked:
 
 - **parts**: each slot gets its own keys, and the replies are merged. Atomic for the keys of one slot, and as a whole inside \`MULTI\`.
 - **all**: every slot of the table is asked, each at its own moment.
@@ -52,93 +52,95 @@ several slots that costs more ([units](units.md)), and on the cluster port they 
 
 const DIFFERENCES = `## What differs from Redis
 
-- **Databases** 0 to 15 are there as in Redis; each is made when it is first selected, for which the placement manager must be up. They
-  are tables, as are those that operators make: \`SELECT\` takes a number or a table's name, \`AUTH <table> <password>\` opens and selects
-  a table. \`FLUSHALL\` empties all databases, and in a table that has a name that one alone. \`MOVE\` and \`COPY ... DB\` are
-  atomic; scripts stay in their own database. \`SWAPDB\` is refused: databases have logs of their own.
-- **After a SELECT that failed** the connection has no database until one succeeds, where Redis goes on in the one before.
-- **MULTI** ... **EXEC** takes any keys, after \`SELECT\` also those of several databases. A \`SELECT\` that fails spoils it. What looks at
-  the whole database (\`DBSIZE\`, \`FLUSHDB\`) can't be queued, unless all keys are in one slot that is the whole table. After \`WATCH\` EXEC also answers null where its slot has another leader since.
-- **Sizes**: a string holds at most 64 MiB. Longer ones are refused with Redis' text for \`proto-max-bulk-len\`.
-- **Expiry** reaches to 2^53 - 1 ms since the epoch (the year 287,396); Redis goes to 2^63 - 1. Beyond: \`invalid expire time\`.
-  A time that has already come deletes the key at once, also in \`SET ... EXAT\`, where Redis keeps the dead key for a while.
-- **Bits** reach as far as strings do: \`SETBIT\`, \`GETBIT\` and \`BITFIELD\` refuse offsets beyond 2^29, Redis those beyond 2^32.
-- **PFCOUNT** only reads: it doesn't keep the count in the value, as Redis does. The values are Redis' own bytes both ways.
-- **GEOSEARCH** and its relatives without \`ASC\` or \`DESC\` answer in an order of their own, as in Redis.
-- **SORT**: on the cluster port keys that \`BY\` and \`GET\` name must share the slot of the sorted key: a pattern needs a hash tag before its
-  star (\`{user}:*->name\`). \`ALPHA\` compares bytes.
-- **OBJECT ENCODING** tells the encoding that Redis would choose by default, **MEMORY USAGE** about what Redis would need.
-  \`IDLETIME\` is 0 and \`REFCOUNT\` 1: neither is counted.
-- **Scripts and functions** have a [page of their own](scripts.md).
-- **Of Redis 8 and Valkey 9** there are \`SET ... IFEQ|IFNE|IFDEQ|IFDNE\`, \`DELIFEQ\`, \`DELEX\`, \`DIGEST\`, \`MSETEX\`, \`INCREX\`,
-  \`XDELEX\`, \`XACKDEL\`, \`HOTKEYS\` and \`CLUSTER SLOT-STATS\`; and fields of hashes expire (\`HEXPIRE\` and its relatives).
-- **Search** (\`FT.*\`) and **time series** (\`TS.*\`) are not there: redis-om, for Node and for Python, saves, fetches, updates and
-  deletes objects, but its \`search\`, \`find\` and index migrations get \`unknown command\`. \`MODULE LIST\` is empty; \`COMMAND INFO\` tells
-  that documents and filters are there.
-- **Filters and sketches** are those of Redis 8, down to their bits. A filter takes at most 2 GiB, a sketch or a top-k list 64 MiB, a t-digest's
-  compression is at most 16,384; what would be larger is refused before it is made. \`DUMP\` gives filters of up to 128 MiB;
-  \`SCANDUMP\` and \`LOADCHUNK\` copy any. Settings such as \`bf-error-rate\` have Redis' defaults and can't be changed. Reading a
-  t-digest doesn't merge what waits in it, as it does in Redis, so later estimates may differ in their last digits.
-- **DUMP** gives what Redis reads from version 5 on, of a stream from 7.0 on, of a hash with fields that expire from 7.4 on. **RESTORE** takes
-  what any Redis or Valkey wrote, but for modules that Talus has not. A value that would take more than 128 MiB in memory is refused. \`IDLETIME\` and \`FREQ\` have no effect.
-- **INCRBYFLOAT** computes in the 80-bit format of Redis on x86-64, in software, so that all replicas get Redis' digits.
-- **SCAN**: the cursor is a position in hash order. It stays valid across restarts, failovers and slot moves, and a walk returns
-  each key that was there all the while, usually exactly once. \`COUNT\` above 10,000 is taken as 10,000.
-- **Order**: a hash's fields and a set's members come in the order of their hashes, not in that of insertion. Cursors of \`HSCAN\`,
-  \`SSCAN\` and \`ZSCAN\` are positions in it, and hold what is said of \`SCAN\`. Up to 128 elements come in one step.
-- **Scores**: minus zero is kept as zero. \`ZRANGE ... BYLEX\` and its relatives are meant for members of one score, as in Redis.
-- **Streams**: trimming by about (\`~\`) removes whole hundreds of entries, as Redis' defaults do where entries are small.
-- **JSON documents** (\`JSON.*\`, as Redis 8 has them) keep their members in the order in which they came, also after others were deleted. A document
-  has at most 127 levels and 512 MB, a string in it 64 MiB. What would be deeper isn't put in place: \`JSON.SET\`, \`MSET\` and \`MERGE\`
-  answer null, other commands an error. \`JSON.STRLEN\` counts bytes. Patterns (\`=~\`) are those of RE2. \`JSON.ARRPOP ... FORMAT\` answers in
-  RESP2, too. Paths are those of Redis 8.10, with arithmetic, functions and projections, nested at most 64 deep. \`JSON.SET ... FPHA\` rounds
-  arrays that hold nothing but fractions; their type isn't kept, so what is appended later isn't rounded.
-- **Commands that wait** (\`BLPOP\`, \`XREAD BLOCK\` and their kin) take keys of any slots. Where several
-  streams lie in several slots, the answer is that of the first slot that has something. \`CLIENT UNBLOCK\` reaches the clients of the node that it is
-  sent to. What else is promised to who waits: [consistency](consistency.md#clients-that-wait).
-- **Random picks** with repetition (a negative count) are at most 1,000,000 in one reply.
-- **MGET, MSET, DEL, UNLINK, EXISTS, TOUCH** work over any keys; Redis Cluster refuses keys of several slots.
-- **UNLINK** is \`DEL\`, **TOUCH** only counts, **CLIENT NO-EVICT** and **NO-TOUCH** are accepted: nothing is evicted.
-- **RESP3** (\`HELLO 3\`) has every reply in its own shape.
-- **Channels** belong to the whole cluster: subscribe and publish through any node, \`PUBLISH\` and \`PUBSUB\` count all clients. So do sharded
-  ones, on either port: nobody is redirected, and names of several hash slots may stand in one \`SSUBSCRIBE\`. In a script \`PUBLISH\` answers 0:
-  the message leaves once the script's entry is applied. What subscribers are promised: [consistency](consistency.md#messages).
-- **CLIENT TRACKING** works through any node; \`REDIRECT\` names a connection of the same node. A script counts as reading all its
-  keys; keys that one command or transaction reads over several hash slots are told to be old at once.
-- **Keyspace notifications**: \`CONFIG SET notify-keyspace-events\` on one node chooses for the whole cluster, until its last node stops. Keys
-  are never evicted; misses and what \`XADD\` trims aren't told. A table that has a name is told of by its id.
-- **CLIENT LIST**, **KILL**, **PAUSE**, **SLOWLOG**, **LATENCY** and **CONFIG** speak of the node that the client is connected to. Who
-  has shown the password of a single table, and not that of the default user, sees and ends the connections of its own user only, and is
-  refused the others.
-- **MONITOR** and the counts of **INFO**'s \`Commandstats\` have what scripts call on the node that leads their slot.
-- **SYNC** is there for \`redis-cli --rdb\`. A Redis that wants to be a replica is refused; the other way round there is
-  [talus import](operations.md#data-in-and-out).
-- **CLIENT PAUSE** holds back this node's clients, not the expiry of keys.
-- **CONFIG SET** changes what the [table of settings](settings.md#settings-of-a-node) says it does, \`latency-tracking\` and
-  \`latency-tracking-info-percentiles\`, until the node stops. Other settings may be set to what they are. **CONFIG REWRITE** is refused.
-  **CONFIG RESETSTAT** leaves metrics alone.
-- **SLOWLOG**: a command's time is from the request to its answer, also where another node gave it. A transaction is one entry: \`EXEC\`
-  with its commands.
-- **ACL**: users are the cluster's: a change is on all nodes when it is answered, and outlives restarts, so \`ACL SAVE\` and \`LOAD\` are
-  refused. The owners of tables are users, too, and not among these; \`default\` is one of them, its password is that of table \`default\`,
-  and what it may do can be limited as long as another user may run \`ACL SETUSER\`. Further rules are Valkey's \`db=0,1\` (names of tables,
-  too), \`alldbs\` and \`resetdbs\`. \`EXEC\` does nothing when a queued command has been forbidden since. What a script is denied is an
-  error of the script, and not in \`ACL LOG\`.
-- **INFO**: \`Keyspace\` speaks of whole tables, on the cluster port of what the node leads. \`expires\` and \`avg_ttl\` are concluded from a
-  sample of the keys in memory. \`keyspace_hits\`, \`keyspace_misses\` and \`expired_keys\` are those of the slots that the node leads.
-- **While a node opens its data** it answers what Redis answers while it loads; commands on keys get \`LOADING\`.
-- **DEBUG** has what concerns data and tests (\`DEBUG HELP\`), and is refused unless the node has \`enable-debug-command\` set, as in Redis 7.
-  \`DIGEST\` and \`DIGEST-VALUE\` answer what Redis answers for the same data; \`DIGEST\` is of the selected database.
-- **HOTKEYS** (Redis 8.6) tells of the keys in the slots that the node leads, whoever asked for them: start it on each node. Bytes are
-  counted as RESP2 writes them.
-- **CLUSTER SLOT-STATS** counts the keys when it is asked, which takes the longer the more there are. \`cpu-usec\`, \`network-bytes-in\` and
-  \`network-bytes-out\` are there while \`cluster-slot-stats-enabled\` is on, and include what came through other nodes.
-- **CLUSTER** belongs to the cluster port. Where one node leads all of a table, the others are its replicas there. Else every
-  node is a master with the ranges that it leads now, and followers aren't shown, because a node leads some ranges and follows others. The plain port is one Redis without cluster, and says so; only \`CLUSTER SLOTS\` answers
-  there, too, so that a cluster client may come in by it.
-- **READONLY** lets the replica on this node serve reads on either port; they are linearizable all the same. **READWRITE** ends it.
+### Databases and transactions
 
-What of Redis' own tests passes, and why the others don't: [Redis' own tests](redis-suite.md).
+- **Databases** 0 to 15 are tables, each made when it is first selected; that needs the placement manager. \`SELECT\` also takes a table's name, and
+  \`AUTH <table> <password>\` opens and selects one. \`FLUSHALL\` empties all numbered databases, or in a named table only that table. \`SWAPDB\`
+  is refused.
+- **After a failed SELECT** the connection has no database until one succeeds. Redis stays in the one before.
+- **MULTI** ... **EXEC** takes any keys, after \`SELECT\` also those of several databases. A failed \`SELECT\` aborts it. After \`WATCH\`, \`EXEC\`
+  also answers null if the slot's leader has changed.
+- **Scripts and functions** have a [page of their own](scripts.md).
+- **[Blocking commands](consistency.md#clients-that-wait)** take keys of any slots. \`XREAD BLOCK\` on streams in several slots answers with
+  the first slot that has entries.
+
+### Values
+
+- **A string** holds at most 64 MiB, so \`SETBIT\`, \`GETBIT\` and \`BITFIELD\` take offsets up to 2^29.
+- **Expiry** reaches to 2^53 - 1 ms since the epoch; Redis goes to 2^63 - 1. A time in the past deletes the key at once, also in
+  \`SET ... EXAT\`.
+- **Order**: fields and members come in the order of their hashes, not of insertion. \`GEOSEARCH\` without \`ASC\` or \`DESC\` has an order of its
+  own.
+- **SCAN** and its relatives have [cursors that survive failovers](consistency.md#scans). \`COUNT\` is capped at 10,000. A collection of up to
+  128 elements comes in one step.
+- **Numbers**: a score of minus zero is stored as zero. \`INCRBYFLOAT\` gives the digits of Redis on x86-64 on every machine.
+- **Random picks** with a negative count are at most 1,000,000 in one reply.
+- **SORT**: \`ALPHA\` compares bytes. On the cluster port the patterns of \`BY\` and \`GET\` need the sorted key's hash tag before their star
+  (\`{user}:*->name\`).
+- **PFCOUNT** doesn't store its count in the value. Otherwise HyperLogLogs have Redis' bytes.
+- **Streams**: trimming with \`~\` removes whole hundreds of entries.
+- **Nothing is evicted.** \`UNLINK\` is \`DEL\`, \`TOUCH\` only counts, and \`CLIENT NO-EVICT\` and \`NO-TOUCH\` have no effect.
+- **OBJECT ENCODING** and **MEMORY USAGE** answer about what Redis would with its defaults. \`IDLETIME\` is 0 and \`REFCOUNT\` 1.
+- **DUMP** gives what Redis reads from version 5 on; for a stream from 7.0 on, for a hash with expiring fields from 7.4 on. **RESTORE**
+  takes what any Redis or Valkey wrote, up to 128 MiB in memory, except values of modules that Talus lacks. It ignores \`IDLETIME\` and
+  \`FREQ\`.
+
+### Newer commands and modules
+
+- **From Redis 8 and Valkey 9** come \`SET ... IFEQ|IFNE|IFDEQ|IFDNE\`, \`DELIFEQ\`, \`DELEX\`, \`DIGEST\`, \`MSETEX\`, \`INCREX\`, \`XDELEX\`, \`XACKDEL\`,
+  \`HOTKEYS\`, \`CLUSTER SLOT-STATS\`, and expiring fields of hashes (\`HEXPIRE\` and its relatives).
+- **Search** (\`FT.*\`) and **time series** (\`TS.*\`) are missing. So redis-om saves, fetches, updates and deletes objects, but its \`search\`,
+  \`find\` and index migrations get \`unknown command\`. \`MODULE LIST\` is empty; \`COMMAND INFO\` shows that documents and filters are there.
+- **Filters and sketches** have the bits of Redis 8. A filter takes at most 2 GiB, a sketch or a top-k list 64 MiB, and a t-digest's
+  compression is at most 16,384. \`DUMP\` gives filters of up to 128 MiB; \`SCANDUMP\` and \`LOADCHUNK\` copy any. Settings such as
+  \`bf-error-rate\` are fixed at Redis' defaults. Reading a t-digest doesn't merge its buffer, so later estimates may differ in their last
+  digits.
+- **JSON documents** have the paths of Redis 8.10, nested at most 64 deep, with the patterns of RE2 (\`=~\`). Members keep their order, also
+  after a deletion. A document has at most 512 MB, a string in it 64 MiB. Beyond 127 levels \`JSON.SET\`, \`MSET\` and \`MERGE\` answer null, and
+  other commands an error. \`JSON.STRLEN\` counts bytes. \`JSON.ARRPOP ... FORMAT\` also works in RESP2. \`JSON.SET ... FPHA\` rounds arrays that
+  hold only fractions, but not what is appended later.
+
+### Messages
+
+- **Channels** belong to [the whole cluster](consistency.md#messages), sharded ones too: no client is redirected, and one \`SSUBSCRIBE\` may
+  name several hash slots. \`PUBLISH\` and \`PUBSUB\` count the clients of all nodes. In a script \`PUBLISH\` answers 0.
+- **Keyspace notifications**: \`CONFIG SET notify-keyspace-events\` on one node sets them for the whole cluster, until its last node stops.
+  There are no events for misses, or for what \`XADD\` trims. Events name a named table by its id.
+- **CLIENT TRACKING** works through any node; \`REDIRECT\` names a connection of the same node. A script counts as reading all its keys. Keys
+  that one command or transaction reads over several hash slots are invalidated at once.
+
+### Administration
+
+- **CLIENT LIST**, **KILL**, **PAUSE**, **SLOWLOG**, **LATENCY** and **CONFIG** concern only the connected node. A client that has only a
+  single table's password can list and kill its own user's connections, and can't use the rest. \`CLIENT PAUSE\` doesn't stop expiry.
+  \`CLIENT UNBLOCK\` reaches only the clients of the connected node.
+- **SLOWLOG** measures from request to answer, forwarding included. A transaction is one entry.
+- **CONFIG SET** changes the [settings that say so](settings.md#settings-of-a-node), \`latency-tracking\` and
+  \`latency-tracking-info-percentiles\`, until the node stops. Other settings accept only their current value. \`CONFIG REWRITE\` is refused,
+  and \`CONFIG RESETSTAT\` leaves metrics alone.
+- **ACL** users belong to the cluster: a change is on all nodes when it is answered, and survives restarts, so \`ACL SAVE\` and \`LOAD\` are
+  refused. Owners of tables are not ACL users, except \`default\`. That user has the password of table \`default\`, and can be limited while
+  another user may run \`ACL SETUSER\`. Valkey's rules \`db=0,1\` (also with names of tables), \`alldbs\` and \`resetdbs\` work. \`EXEC\` does nothing
+  if a queued command has been forbidden since. A denied call in a script is the script's error, and not in \`ACL LOG\`.
+- **INFO**: \`Keyspace\` describes whole tables, or on the cluster port the slots that the node leads. \`expires\` and \`avg_ttl\` are estimates.
+  \`keyspace_hits\`, \`keyspace_misses\` and \`expired_keys\` count the slots that the node leads.
+- **HOTKEYS** also covers the slots that the node leads, so start it on each node. It counts bytes as in RESP2. Calls of scripts show in
+  **MONITOR** and \`Commandstats\` of their slot's leader.
+- **SYNC** serves \`redis-cli --rdb\`, and refuses replicas. For the other direction there is [talus import](operations.md#data-in-and-out).
+- **DEBUG** has the subcommands for data and tests (\`DEBUG HELP\`), and needs \`enable-debug-command\`. \`DIGEST\` and \`DIGEST-VALUE\` answer as
+  Redis does for the same data; \`DIGEST\` covers the selected database.
+- **While a node opens its data**, commands on keys get \`LOADING\`.
+
+### Cluster
+
+- **CLUSTER** belongs to the cluster port. If one node leads all of a table, the others appear as its replicas. Otherwise every node appears
+  as a master of the ranges that it leads. The plain port acts as one Redis without cluster, but answers \`CLUSTER SLOTS\`, so that a cluster
+  client can start there.
+- **CLUSTER SLOT-STATS** counts the keys at each call, which takes longer with more keys. \`cpu-usec\`, \`network-bytes-in\` and
+  \`network-bytes-out\` need \`cluster-slot-stats-enabled\`, and include forwarded commands.
+- **READONLY** works on either port, and its reads are [linearizable](consistency.md#reads).
+
+Which of Redis' own tests pass, and why the others don't, is on [their page](redis-suite.md).
 `;
 
 export function renderPage(): string {
