@@ -14,6 +14,7 @@ import { IDENTITY_FILE } from '../node/world/data-folder.js';
 import { AdminClient } from '../rpc/admin-client.js';
 import type { AdminCluster, AdminNode } from '../rpc/admin-wire.js';
 import { hostPort, isLoopback, securityOf } from '../rpc/credentials.js';
+import { isWildcard, reachableHost } from '../rpc/manager-addresses.js';
 import { systemEnv } from '../system-env.js';
 import { filledPath } from '../written-by-people.js';
 import {
@@ -182,18 +183,17 @@ export async function runMachine(options: MachineOptions, entrance: Entrance): P
   process.exit(0);
 }
 
-const EVERYWHERE: readonly string[] = ['0.0.0.0', '::'];
-
 /** Tells how clients connect. Without a password only clients on the machine itself can, as with Redis. */
 export function clientLines({ tables }: AdminCluster, config: NodeConfig): readonly string[] {
   const { host, advertiseHost = host, port } = config;
   const isProtected = tables.find(({ name }) => name === 'default')?.passwordProtected ?? false;
   const password = isProtected ? ' --askpass' : '';
   const lines: string[] = [];
-  if (EVERYWHERE.includes(host) || isLoopback(host))
+  if (isWildcard(host) || isLoopback(host))
     lines.push(`  clients here        redis-cli -p ${port}${password}`);
   if (isLoopback(host)) return lines;
-  lines.push(`  clients elsewhere   redis-cli -h ${advertiseHost} -p ${port} --askpass`);
+  const shown = isWildcard(advertiseHost) ? "<this machine's address>" : advertiseHost;
+  lines.push(`  clients elsewhere   redis-cli -h ${shown} -p ${port} --askpass`);
   if (!isProtected)
     lines.push(
       '                      once they have a password: npx talus table password default --password-prompt',
@@ -204,7 +204,7 @@ export function clientLines({ tables }: AdminCluster, config: NodeConfig): reado
 /** Tells where the board is, which the machine's manager serves. */
 export function boardLines(config: NodeConfig): readonly string[] {
   const { manager, host, advertiseHost = host, managerPort, managerHttpPort = managerPort + 1 } = config;
-  const url = `https://${hostPort(advertiseHost, managerHttpPort)}/board/`;
+  const url = `https://${hostPort(reachableHost(advertiseHost), managerHttpPort)}/board/`;
   return manager ? [`  board               ${url}, with the token in ${config.clusterTokenFile}`] : [];
 }
 

@@ -7,7 +7,8 @@
 import type { MetadataSlot } from '../cluster/metadata-slot.js';
 import type { Topology } from '../cluster/topology.js';
 import type { Env } from '../env.js';
-import { hostPort, type Security } from '../rpc/credentials.js';
+import type { Security } from '../rpc/credentials.js';
+import { ownManagerAddress } from '../rpc/manager-addresses.js';
 import type { ShownCertificate } from '../rpc/tls-beside.js';
 import { tellPmAddress } from '../rpc/topology-service.js';
 import { newId } from './catalog.js';
@@ -43,11 +44,11 @@ export interface Carrier {
 /** Rejects with a one-line Error when a port can't be opened. */
 export async function startCarriedManager(settings: CarrierSettings, node: Carrier): Promise<Pm> {
   const { slot, env, security, registrationKey } = node;
-  const { host, advertiseHost = host, managerPort: port, managerHttpPort: httpPort } = settings;
+  const { managerPort: port, managerHttpPort: httpPort } = settings;
   const isReachable = (nodeId: number) => node.isReachable(nodeId);
   const clusterId = () => node.clusterId();
   const store = new SlotStore(slot, env);
-  const advertise = hostPort(advertiseHost, port);
+  const advertise = ownManagerAddress(settings);
   // With `bootstrap`, table default waits for all nodes listed in `pm`. Otherwise one is enough: slots get more copies as machines join.
   const bootstrapNodes = settings.bootstrap ? new Set(settings.pm).size : 1;
   const config = { ...settings, port, httpPort, advertise, bootstrapNodes };

@@ -14,7 +14,7 @@ import { ADMIN_SERVICE, type AdminCluster, loadAdminProto } from '../rpc/admin-w
 import { hostPort, isLoopback, type Security } from '../rpc/credentials.js';
 import { MESSAGE_BYTES_MAX } from '../rpc/grpc-client.js';
 import { type GrpcListener, listenGrpc } from '../rpc/grpc-listener.js';
-import { managerAddresses } from '../rpc/manager-addresses.js';
+import { managerAddresses, reachableHost } from '../rpc/manager-addresses.js';
 import { moveService } from '../rpc/move-client.js';
 import { type OpsHttp, type OpsHttpOptions, startOpsHttp } from '../rpc/ops-http.js';
 import { loadPlacementProto } from '../rpc/placement-wire.js';
@@ -93,7 +93,8 @@ export async function startPmServer(config: ServerSettings, parts: PmParts): Pro
   const what = 'the gRPC port of PM';
   const listener = await listenGrpc(server, { host, port: config.port, security, uncertified, what });
   const { port } = listener;
-  const { manager, leadership } = joinManager(config, parts, config.advertise ?? hostPort(config.host, port));
+  const address = config.advertise ?? hostPort(reachableHost(host), port);
+  const { manager, leadership } = joinManager(config, parts, address);
   const health = healthOf(manager, leadership);
   const { calls, site } = addServices({ server, uncertified }, config, parts, manager, leadership);
   const httpPort = config.httpPort ?? (config.port === 0 ? 0 : port + 1);

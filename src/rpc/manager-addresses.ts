@@ -8,7 +8,7 @@ export function managerAddress({
   host,
   managerPort,
 }: Pick<NodeInfo, 'host' | 'managerPort'>): string | undefined {
-  return managerPort === undefined ? undefined : hostPort(host, managerPort);
+  return managerPort === undefined ? undefined : hostPort(reachableHost(host), managerPort);
 }
 
 export function managerAddresses(nodes: readonly NodeInfo[]): readonly string[] {
@@ -21,12 +21,17 @@ export function ownManagerAddress(config: {
   readonly advertiseHost?: string | undefined;
   readonly managerPort: number;
 }): string {
-  return hostPort(config.advertiseHost ?? reachableHost(config.host), config.managerPort);
+  return hostPort(reachableHost(config.advertiseHost ?? config.host), config.managerPort);
+}
+
+/** Whether the host stands for all addresses of a machine: valid to listen on, but not to connect to. */
+export function isWildcard(host: string): boolean {
+  return host === '0.0.0.0' || /^\[?[0:]*:[0:]*\]?$/.test(host);
 }
 
 /** An address to reach a listener at: loopback for one that listens everywhere. */
 export function reachableHost(host: string): string {
-  return ['0.0.0.0', '::', '[::]'].includes(host) ? '127.0.0.1' : host;
+  return isWildcard(host) ? '127.0.0.1' : host;
 }
 
 /** Addresses of the nodes' managers. Empty while a PM process manages the cluster, even if nodes have `manager: true`. */

@@ -1,11 +1,9 @@
 /** Warns at startup of settings that work now, but may later fail the operator. */
 import { getHeapStatistics } from 'node:v8';
 import type { Env } from '../../env.js';
+import { isWildcard } from '../../rpc/manager-addresses.js';
 import { MIB, type NodeConfig } from './config.js';
 import { heapBytesLacking } from './memory-bounds.js';
-
-/** Wildcard addresses: valid to listen on, but not to connect to. */
-const EVERY_ADDRESS: ReadonlySet<string> = new Set(['0.0.0.0', '::']);
 
 export function warnOfSettings(config: NodeConfig, env: Env): void {
   warnOfSmallHeap(config, env);
@@ -14,7 +12,7 @@ export function warnOfSettings(config: NodeConfig, env: Env): void {
 
 /** Warns of an advertised wildcard address: nodes on this machine can connect to it, but those elsewhere would reach their own machine. */
 function warnOfAddress({ advertiseHost, host }: NodeConfig, env: Env): void {
-  if (advertiseHost !== undefined || !EVERY_ADDRESS.has(host)) return;
+  if (advertiseHost !== undefined || !isWildcard(host)) return;
   env.log.warn('no other machine can reach this node: advertise-host is missing', { host });
 }
 

@@ -5,6 +5,7 @@ import { randomBytes } from 'node:crypto';
 import type { ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc-js';
 import type { Env } from '../../env.js';
 import { hostPort, type Security } from '../../rpc/credentials.js';
+import { reachableHost } from '../../rpc/manager-addresses.js';
 import { type Calls, READ } from '../calls.js';
 import type { PmConfig } from '../config.js';
 import type { Leadership } from '../leader.js';
@@ -50,7 +51,7 @@ const SECRET_BYTES = 24;
 
 export function boardSite(options: SiteOptions): BoardSite {
   const { config, env, security, manager, leadership, calls, service } = options;
-  const host = (config.advertise ?? '').replace(/:\d+$/, '') || config.host;
+  const host = (config.advertise ?? '').replace(/:\d+$/, '') || reachableHost(config.host);
   const url = (): string => `http://${hostPort(host, site.httpPort)}/board/`;
   const handlers = {
     ...options.handlers,

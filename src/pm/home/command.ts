@@ -8,7 +8,7 @@ import { openProcessFolder } from '../../process.js';
 import type { AdminClientOptions } from '../../rpc/admin-client.js';
 import { hostPort } from '../../rpc/credentials.js';
 import { callFailure } from '../../rpc/grpc-client.js';
-import { managerAddress } from '../../rpc/manager-addresses.js';
+import { isWildcard, managerAddress } from '../../rpc/manager-addresses.js';
 import { MoveClient, type Settings } from '../../rpc/move-client.js';
 import { beginManagerAt, topologyAt } from '../../rpc/topology-service.js';
 import { systemEnv } from '../../system-env.js';
@@ -24,8 +24,6 @@ export interface Report extends Outcome {
   /** One line for each setting that differs between the old manager's configuration and the new one's. */
   readonly differences: readonly string[];
 }
-
-const EVERYWHERE: readonly string[] = ['0.0.0.0', '::'];
 
 /** Moves the metadata into the nodes. `old` says how to reach the present manager. */
 export function moveIntoNodes(old: AdminClientOptions, dryRun: boolean): Promise<Report> {
@@ -59,7 +57,7 @@ export function moveIntoNodes(old: AdminClientOptions, dryRun: boolean): Promise
 /** Moves the metadata to the PM process that `config` describes. With embedded metadata this runs on that PM's machine, before it starts. */
 export function moveToProcess(old: AdminClientOptions, config: PmConfig, dryRun: boolean): Promise<Report> {
   const { metadata, dataDir, host, port, advertise } = config;
-  const address = advertise ?? (EVERYWHERE.includes(host) || port === 0 ? '' : hostPort(host, port));
+  const address = advertise ?? (isWildcard(host) || port === 0 ? '' : hostPort(host, port));
   const isEmbedded = metadata === 'embedded';
   const description = `a PM process with ${isEmbedded ? `data-dir ${resolve(dataDir)}` : metadata}`;
   return using(old, async (client) => {
