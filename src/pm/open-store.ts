@@ -9,7 +9,7 @@ import { EtcdStore } from './etcd-store.js';
 import type { MetadataStore } from './store.js';
 
 export async function openStore(config: PmConfig, env: Env): Promise<MetadataStore> {
-  if (config.metadata === 'embedded') return EmbeddedStore.open(join(config.dataDir, 'metadata'), env);
+  if (config.metadata === 'embedded') return EmbeddedStore.open(embeddedFolder(config), env);
   const { hosts, prefix } = parseEtcdUrl(config.metadata);
   return new EtcdStore({
     hosts,
@@ -18,6 +18,10 @@ export async function openStore(config: PmConfig, env: Env): Promise<MetadataSto
     ...(config.etcdUsername === undefined ? {} : { username: config.etcdUsername }),
     ...(config.etcdPassword === undefined ? {} : { password: config.etcdPassword }),
   });
+}
+
+export function embeddedFolder({ dataDir }: Pick<PmConfig, 'dataDir'>): string {
+  return join(dataDir, 'metadata');
 }
 
 /** `etcd://a:2379,b:2379/prefix`; `etcds` for TLS with publicly signed certificates; prefix `/talus/` when absent. */

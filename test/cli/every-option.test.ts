@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { fork, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -57,6 +58,7 @@ const ADMIN_LINES: readonly Line[] = [
   ['operation cancel 1', /operation 1/],
   ['pm move --to-nodes --dry-run', /without manager: true \(node-1\)|with the nodes already/],
   ['pm move --to-pm FOLDER/pm.yaml --dry-run', /can move to a PM process/],
+  ['pm move --to-pm FOLDER/in-a-file.yaml --dry-run', /cannot be written: ENOTDIR/],
   ['backup FOLDER/backup --tables default --full --keep-days 1', /^backed up until/],
 ];
 
@@ -97,6 +99,7 @@ test('every command runs with each of its options', async (context) => {
   const password = join(folder, 'password');
   await writeFile(password, 'sesame\n');
   await writeFile(join(folder, 'pm.yaml'), `data-dir: ${join(folder, 'moved')}\n`);
+  await writeFile(join(folder, 'in-a-file.yaml'), `data-dir: ${join(password, 'moved')}\n`);
   const cluster = await startCluster({ nodes: 1, slots: 2, dataDir: join(folder, 'data') });
   context.after(() => cluster.stop());
   const token = join(folder, 'data', 'cluster-token');
@@ -121,6 +124,7 @@ test('every command runs with each of its options', async (context) => {
     return ends.test(answer) && !isMistakeOfOurs ? [] : [`${words}: ${answer}`];
   });
   assert.deepEqual(surprises, []);
+  assert.ok(!existsSync(join(folder, 'moved')), "a dry run has created the new PM's folder");
   for (const [words, ends] of LASTING_LINES) await saysSoon([...filled(words), ...reach], ends);
 });
 

@@ -1,9 +1,11 @@
 /**
  * `talus pm move` on real stores and sockets (move.ts has its steps). Rejects with one sentence for the operator.
  */
-import { resolve } from 'node:path';
+import { accessSync, constants, existsSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
 import type { NodeInfo } from '../../cluster/topology.js';
-import { silentLog } from '../../env.js';
+import { type Env, silentLog } from '../../env.js';
+import { refuseLiveOwner } from '../../folder-lock.js';
 import { openProcessFolder } from '../../process.js';
 import type { AdminClientOptions } from '../../rpc/admin-client.js';
 import { hostPort } from '../../rpc/credentials.js';
@@ -13,9 +15,9 @@ import { MoveClient, type Settings } from '../../rpc/move-client.js';
 import { beginManagerAt, topologyAt } from '../../rpc/topology-service.js';
 import { systemEnv } from '../../system-env.js';
 import type { PmConfig } from '../config.js';
-import { openStore } from '../open-store.js';
-import { StoreError } from '../store.js';
-import { moveToNodes, moveToPm, type Nodes, type Outcome } from './move.js';
+import { embeddedFolder, openStore } from '../open-store.js';
+import { type MetadataStore, StoreError } from '../store.js';
+import { type MoveOptions, moveToNodes, moveToPm, type NewPm, type Nodes, type Outcome } from './move.js';
 import { settingsOf } from './service.js';
 
 export interface Report extends Outcome {
@@ -24,6 +26,12 @@ export interface Report extends Outcome {
   /** One line for each setting that differs between the old manager's configuration and the new one's. */
   readonly differences: readonly string[];
 }
+
+/** What a dry run sees of a store that doesn't exist yet. */
+const NO_STORE: NewPm['store'] = {
+  list: async () => ({ revision: 0, records: [] }),
+  txn: () => Promise.reject(new StoreError('a dry run writes nothing', true)),
+};
 
 /** Moves the metadata into the nodes. `old` says how to reach the present manager. */
 export function moveIntoNodes(old: AdminClientOptions, dryRun: boolean): Promise<Report> {
@@ -62,22 +70,52 @@ export function moveToProcess(old: AdminClientOptions, config: PmConfig, dryRun:
   const description = `a PM process with ${isEmbedded ? `data-dir ${resolve(dataDir)}` : metadata}`;
   return using(old, async (client) => {
     const before = await client.getSettings();
-    // With etcd the folder isn't needed, and the old PM may still use it.
-    const folder = isEmbedded ? await openProcessFolder({ ...config, process: 'pm' }) : undefined;
-    const env = systemEnv(folder?.log ?? silentLog);
-    try {
-      const store = await openStore(config, env);
-      const outcome = await moveToPm(client, { store, description, address }, { env, dryRun })
-        .catch((error: unknown) => {
-          throw error instanceof StoreError ? new Error(store.trouble ?? error.message) : error;
-        })
-        .finally(() => store.close());
+    const report = async (store: NewPm['store'], options: MoveOptions): Promise<Report> => {
+      const outcome = await moveToPm(client, { store, description, address }, options);
       const after = new Map([['the new PM', settingsOf(config)]]);
       return { ...outcome, description, differences: differences(before, after) };
-    } finally {
-      await folder?.close();
+    };
+    // Opening a store creates it. So the checks run without one first: a dry run or a refused move leaves no folder behind.
+    if (isEmbedded && !existsSync(embeddedFolder(config))) {
+      refuseUnwritable(dataDir);
+      await refuseLiveOwner(dataDir);
+      const checked = await report(NO_STORE, { env: old.env, dryRun: true });
+      if (dryRun) return checked;
     }
+    return withStore(config, (store, env) => report(store, { env, dryRun }));
   });
+}
+
+async function withStore<T>(
+  config: PmConfig,
+  use: (store: MetadataStore, env: Env) => Promise<T>,
+): Promise<T> {
+  // With etcd the folder isn't needed, and the old PM may still use it.
+  const isEmbedded = config.metadata === 'embedded';
+  const folder = isEmbedded ? await openProcessFolder({ ...config, process: 'pm' }) : undefined;
+  const env = systemEnv(folder?.log ?? silentLog);
+  try {
+    const store = await openStore(config, env);
+    return await use(store, env)
+      .catch((error: unknown) => {
+        throw error instanceof StoreError ? new Error(store.trouble ?? error.message) : error;
+      })
+      .finally(() => store.close());
+  } finally {
+    await folder?.close();
+  }
+}
+
+/** Throws if the folder can't be written or, where it doesn't exist, can't be created. */
+function refuseUnwritable(dataDir: string): void {
+  let nearest = resolve(dataDir);
+  while (!existsSync(nearest)) nearest = dirname(nearest);
+  try {
+    // The slash makes the check fail for a file.
+    accessSync(`${nearest}/`, constants.W_OK);
+  } catch (error) {
+    throw new Error(`data-dir ${dataDir} cannot be written: ${(error as NodeJS.ErrnoException).code}`);
+  }
 }
 
 async function using<T>(options: AdminClientOptions, use: (client: MoveClient) => Promise<T>): Promise<T> {
