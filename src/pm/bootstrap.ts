@@ -5,11 +5,12 @@
  * Nodes that found a cluster together also wait until the manager's slot has all its replicas: a cluster that reports ready must survive the loss of
  * any one node.
  */
+import { isManagerTable } from '../cluster/manager-table.js';
 import type { Env } from '../env.js';
 import { lacksManagerCopies } from './manager-copies.js';
 import { DEFAULT_TABLE_NAME, type State, tableNamed } from './model.js';
 import type { NodeRegistry, NodeSession } from './node-registry.js';
-import { waitingForNodes } from './risks.js';
+import type { Risk } from './risks.js';
 import type { TableDefaults } from './tables.js';
 import type { NewTable } from './validate.js';
 
@@ -29,6 +30,8 @@ export interface BootstrapParts {
 export class Bootstrap {
   private busy = false;
   private notice = '';
+  /** Why the last attempt to make the table failed. */
+  private failure: string | undefined;
 
   constructor(private readonly parts: BootstrapParts) {}
 
@@ -36,10 +39,19 @@ export class Bootstrap {
   look(): void {
     const state = this.parts.state();
     if (state === undefined) return;
-    this.announce(waitingForNodes(state, this.parts.nodeRegistry, this.parts.nodes)[0]?.text ?? '');
+    this.announce(this.risks(state)[0]?.text ?? '');
     const { password } = this.parts.table;
     if (tableNamed(state, DEFAULT_TABLE_NAME) === undefined) void this.make(state);
     else if (password !== undefined) void this.parts.obey(password);
+  }
+
+  /** The risk that table default doesn't exist yet, with the reason. Empty once it does. */
+  risks(state: State): readonly Risk[] {
+    if (tableNamed(state, DEFAULT_TABLE_NAME) !== undefined) return [];
+    const awaited = this.awaited(state);
+    const attempt = this.failure === undefined ? 'is being made' : `could not be made yet: ${this.failure}`;
+    const text = awaited === undefined ? attempt : `is made when ${awaited}`;
+    return [{ kind: 'no-table', text: `table default ${text}` }];
   }
 
   /** Sends the current notice to a node that has just connected. */
@@ -54,15 +66,25 @@ export class Bootstrap {
     for (const session of this.parts.nodeRegistry.sessions()) session.sendNotice(text);
   }
 
+  /** The condition that must hold before the table is made; undefined if none is left. */
+  private awaited(state: State): string | undefined {
+    const { nodeRegistry, nodes } = this.parts;
+    const alive = state.nodes.filter(({ nodeId }) => nodeRegistry.isAlive(nodeId)).length;
+    // Nodes that carry the manager have no setting `bootstrap-nodes` (in-node.ts).
+    const setting = state.tables.some(isManagerTable) ? 'those listed in pm' : 'bootstrap-nodes';
+    if (alive < nodes) return `enough nodes are here: ${alive} of ${nodes} (${setting})`;
+    const lacksCopies = nodes > 1 && lacksManagerCopies(state, nodeRegistry);
+    return lacksCopies ? "the manager's metadata has been copied to the other nodes" : undefined;
+  }
+
   private async make(state: State): Promise<void> {
-    const { env, nodeRegistry, nodes, table, create } = this.parts;
-    const alive = state.nodes.filter(({ nodeId }) => nodeRegistry.isAlive(nodeId));
-    if (this.busy || alive.length < nodes) return;
-    if (nodes > 1 && lacksManagerCopies(state, nodeRegistry)) return;
+    const { env, table, create } = this.parts;
+    if (this.busy || this.awaited(state) !== undefined) return;
     this.busy = true;
     try {
       await create({ ...table, name: DEFAULT_TABLE_NAME, mode: 'quorum' });
     } catch (error) {
+      this.failure = error instanceof Error ? error.message : String(error);
       env.log.warn('table default not created yet', { why: String(error) });
     } finally {
       this.busy = false;

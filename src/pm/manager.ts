@@ -171,7 +171,8 @@ export class Manager {
     const state = this.state();
     return [
       ...first,
-      ...risksOf(state, this.nodeRegistry, this.options.bootstrapNodes),
+      ...this.bootstrap.risks(state),
+      ...risksOf(state, this.nodeRegistry),
       ...endingCertificates(state, this.nodeRegistry, this.options.env.wallMs()),
     ];
   }

@@ -1,13 +1,13 @@
 /**
- * What is at risk, worst first, in sentences for operators: slots without a leader, slots with too few copies, and what a new cluster
- * waits for. Pure reads of the metadata and of what nodes report.
+ * What is at risk, worst first, in sentences for operators: slots without a leader, slots with too few copies, and certificates that
+ * end soon. Pure reads of the metadata and of what nodes report.
  */
 
 import { desiredMembers, hasMember } from '../cluster/group-members.js';
 import { userTables } from '../cluster/manager-table.js';
 import type { GroupInfo, GroupMember, NodeInfo, TableInfo } from '../cluster/topology.js';
 import { wantedCopies } from './copies.js';
-import { DEFAULT_TABLE_NAME, type State, tableNamed } from './model.js';
+import type { State } from './model.js';
 import { type CopiesView, copiesLeft, quorumOf } from './quorum.js';
 
 export interface Risk {
@@ -65,15 +65,10 @@ function missingCopy(
   return voters === undefined || hasMember(voters, member) ? [] : [{ nodeId, lack: 'gets its copy' }];
 }
 
-export function risksOf(state: State, view: CopiesView, bootstrapNodes: number): readonly Risk[] {
+export function risksOf(state: State, view: CopiesView): readonly Risk[] {
   const troubles = state.tables.flatMap((table) => risksOfTable(state, table, view));
   const worst = (kind: Risk['kind']): readonly Risk[] => troubles.filter((risk) => risk.kind === kind);
-  return [
-    ...waitingForNodes(state, view, bootstrapNodes),
-    ...worst('no-leader'),
-    ...worst('few-copies'),
-    ...waitingForMachines(state, view),
-  ];
+  return [...worst('no-leader'), ...worst('few-copies'), ...waitingForMachines(state, view)];
 }
 
 /** Tables that have fewer copies than were asked for: they get the others by themselves (copies.ts). */
@@ -105,18 +100,6 @@ export function endingCertificates(
     const text = `the certificate of ${nameOf(nodes, nodeId)} ends in ${days} days: put a new one into its tls-cert-file`;
     return [{ kind: 'certificate', text } as const];
   });
-}
-
-/** The risk that table default doesn't exist yet: no command can be served until it does. */
-export function waitingForNodes(
-  state: State,
-  view: Pick<CopiesView, 'isAlive'>,
-  bootstrapNodes: number,
-): readonly Risk[] {
-  if (tableNamed(state, DEFAULT_TABLE_NAME) !== undefined) return [];
-  const alive = state.nodes.filter(({ nodeId }) => view.isAlive(nodeId)).length;
-  const here = `${alive} of ${bootstrapNodes} (bootstrap-nodes)`;
-  return [{ kind: 'no-table', text: `table default is made when enough nodes are here: ${here}` }];
 }
 
 function risksOfTable(state: State, table: TableInfo, view: CopiesView): readonly Risk[] {
