@@ -82,10 +82,19 @@ async function enter(
 }
 
 function screen(cluster: AdminCluster, own: AdminNode, config: NodeConfig): string {
-  const lines = [
-    `${own.name} (${own.host}) is one of ${cluster.nodes.length} machines now. Data is copied to it by itself: npx talus status`,
-    ...clientLines(cluster, config),
-    ...boardLines(config),
-  ];
+  const lines = [...joinedLines(cluster.nodes, own), ...clientLines(cluster, config), ...boardLines(config)];
   return `${lines.join('\n')}\n`;
+}
+
+/** Counts the machines that can hold a copy now: those that are up, each once, however many nodes it runs. */
+export function joinedLines(nodes: readonly AdminNode[], own: AdminNode): readonly string[] {
+  const alive = nodes.filter((node) => node.alive);
+  const machines = new Set(alive.map(({ machine, nodeId }) => machine || nodeId)).size;
+  const among =
+    machines === 1
+      ? 'runs on the only machine that is up'
+      : `is one of ${machines} machines now. Data is copied to it by itself`;
+  const first = `${own.name} (${own.host}) ${among}: npx talus status`;
+  const down = nodes.filter((node) => !node.alive).map(({ name, nodeId }) => `${name} (${nodeId})`);
+  return down.length === 0 ? [first] : [first, `  down, not counted   ${down.join(', ')}`];
 }
