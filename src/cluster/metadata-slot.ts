@@ -22,7 +22,7 @@ export type MetadataWrite =
   | { readonly kind: 'delete'; readonly key: string };
 
 export interface MetadataTxn {
-  /** The manager's wall clock, in whole milliseconds since 1970. */
+  /** The least revision that the transaction gets: the manager's wall clock in milliseconds, or more (pm/slot-store.ts). */
   readonly atMs: number;
   readonly compares: readonly MetadataCompare[];
   readonly writes: readonly MetadataWrite[];
@@ -66,8 +66,8 @@ export function revisionOf(row: Buffer | undefined): number {
 
 export type SlotAnswer =
   | { readonly kind: 'done'; readonly revision: number }
-  /** Nothing happened, and nothing will. */
-  | { readonly kind: 'refused'; readonly why: string }
+  /** Nothing happened, and nothing will. `isLasting`: asking again, here or at the next leader, won't help. */
+  | { readonly kind: 'refused'; readonly why: string; readonly isLasting: boolean }
   | { readonly kind: 'unknown' };
 
 /** The manager's slot, as the node that carries the manager reaches it. */

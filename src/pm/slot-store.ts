@@ -113,7 +113,8 @@ export class SlotStore implements MetadataStore {
     const atMs = Math.floor(this.env.wallMs());
     const answer = await this.slot.propose({ atMs, compares: only, writes });
     if (answer.kind === 'unknown') throw new StoreError("the manager's slot has not answered yet");
-    if (answer.kind === 'refused') throw new StoreError(`the manager's slot refused: ${answer.why}`, true);
+    if (answer.kind === 'refused')
+      throw new StoreError(`the manager's slot refused: ${answer.why}`, answer.isLasting);
     if (answer.revision === REFUSED) return { kind: 'conflict' };
     this.look();
     return { kind: 'committed', revision: answer.revision };

@@ -62,7 +62,9 @@ test('a follower tells each change, too, and refuses to write', async () => {
   await leader.txn([], [{ kind: 'delete', key: 'seen/key' }]);
   await eventually('all changes', () => seen.at(-1) === 'gone');
   assert.deepEqual(seen, ['1', '2', '3', 'gone']);
-  await assert.rejects(follower.txn([], [{ kind: 'put', key: 'seen/key', value: 'no' }]), StoreError);
+  // A lasting refusal would reach a starting node as FAILED_PRECONDITION, which means that its data folder is refused.
+  const isPassing = (error: unknown): boolean => error instanceof StoreError && !error.isRefusal;
+  await assert.rejects(follower.txn([], [{ kind: 'put', key: 'seen/key', value: 'no' }]), isPassing);
   assert.equal(await follower.get('seen/key'), undefined);
 });
 

@@ -73,9 +73,12 @@ export class ManagerReplica implements MetadataSlot {
 
   async propose(txn: MetadataTxn): Promise<SlotAnswer> {
     const outcome = await this.execute('write', { kind: 'transact', txn });
-    if (outcome.kind !== 'done') return outcome;
+    if (outcome.kind === 'unknown') return outcome;
+    if (outcome.kind === 'refused')
+      return { ...outcome, isLasting: outcome.why === 'tooLarge' || outcome.why === 'diskFull' };
     const [reply] = outcome.replies;
-    if (reply?.kind !== 'integer') return { kind: 'refused', why: 'it does not know of transactions' };
+    if (reply?.kind !== 'integer')
+      return { kind: 'refused', why: 'it does not know of transactions', isLasting: true };
     return { kind: 'done', revision: Number(reply.value) };
   }
 
