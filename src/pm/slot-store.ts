@@ -110,7 +110,8 @@ export class SlotStore implements MetadataStore {
 
   private async run(compares: readonly StoreCompare[], writes: readonly StoreWrite[]): Promise<TxnResult> {
     const only = compares.map(({ key, revision }) => ({ key, revision }));
-    const atMs = Math.floor(this.env.wallMs());
+    // A new slot must pass the revisions of the one that it replaces, even if an earlier manager's clock was ahead.
+    const atMs = Math.max(Math.floor(this.env.wallMs()), this.map.revision + 1);
     const answer = await this.slot.propose({ atMs, compares: only, writes });
     if (answer.kind === 'unknown') throw new StoreError("the manager's slot has not answered yet");
     if (answer.kind === 'refused')
@@ -140,7 +141,7 @@ export class SlotStore implements MetadataStore {
     if (rows !== undefined && revision > this.map.revision) this.follow(rows, revision);
   }
 
-  /** Switches to another group and forgets the records of the earlier one. The new group's revisions are higher than the old one's. */
+  /** Switches to another group and forgets the records of the earlier one. The new rows are taken once their revision has passed the old one. */
   private begin(groupId: number | undefined): void {
     this.isRenewed = this.groupId !== undefined;
     this.groupId = groupId;
@@ -157,7 +158,7 @@ export class SlotStore implements MetadataStore {
       const row = rows.get(name)!;
       const key = keyOfRow(name);
       gone.delete(key);
-      if (revisionOf(row) > this.map.revision)
+      if (revisionOf(row) !== this.map.get(key)?.revision)
         changes.push({ kind: 'put', record: { key, ...decodeRow(row) } });
     }
     for (const key of gone) changes.push({ kind: 'delete', key, revision });

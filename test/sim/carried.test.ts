@@ -5,11 +5,13 @@ import { userTables } from '../../src/cluster/manager-table.js';
 import { isRunning } from '../../src/pm/moves/operation.js';
 import { withNewManager } from '../../src/pm/recovery.js';
 import { calmWorld, metadataGroup } from './calm-world.js';
+import { EPOCH_MS } from './sim-env.js';
 import { simulate } from './simulate.js';
 
 /** Some: hundreds were run when this was made. */
 const SEEDS = [1, 2, 3, 26, 48];
 const ELECTED_MS_MAX = 30_000;
+const DAY_MS = 86_400_000;
 
 for (const seed of SEEDS)
   test(`a random world, seed ${seed}: no manager decides what another one has decided, and nothing decided is lost`, async () => {
@@ -18,6 +20,14 @@ for (const seed of SEEDS)
 
 test('two of three machines are lost for good: the manager begins anew on the third, and knows all that there was', async () => {
   const world = await calmWorld(1);
+  // Revisions follow the manager's clock. The new slot's must pass those of a clock that was a day ahead.
+  const txn = {
+    atMs: EPOCH_MS + DAY_MS,
+    compares: [],
+    writes: [{ kind: 'put', key: 'late', value: '' }],
+  } as const;
+  await world.scheduler.settle(world.carried!.pm!.machine.node!.manager.propose(txn), 10_000_000, 'a write');
+  await world.wait('all copies to have it', ELECTED_MS_MAX, () => world.allEqual());
   const before = world.placement.topology!;
   const lost = metadataGroup(world);
   const [left, ...others] = world.machines;
