@@ -148,6 +148,7 @@ export class Node implements SessionHost {
     });
     this.manager = new ManagerReplica({
       ...{ env, replicas, leaders: this.leaders },
+      nodeId: () => this.nodeId,
       topology: () => this.topologyView,
       sessionAddress: () => this.placement?.sessionAddress,
     });

@@ -97,3 +97,18 @@ test('a node is emptied though each has a copy of the metadata', async () => {
   await world.wait('the node to be empty', ELECTED_MS_MAX, isOver);
   for (const machine of world.machines) machine.life?.kill();
 });
+
+test('nodes that have given up their copy of the metadata find the next manager', async () => {
+  const world = await calmWorld(12, 5);
+  const drain = world.carried!.pm!.manager.operations.drain(`id:${world.machines[4]!.nodeId}`);
+  await world.scheduler.settle(drain, 10_000_000, 'it begins');
+  const hasThreeCopies = () => world.replicasOf(metadataGroup(world)).length === 3;
+  await world.wait('three copies', ELECTED_MS_MAX, () => hasThreeCopies() && !!world.carried!.pm);
+  const lost = world.carried!.pm!.machine;
+  world.endMachine(lost, 'kill');
+  const others = world.machines.filter((machine) => machine !== lost);
+  const areAllThere = (): boolean =>
+    others.every(({ nodeId }) => world.carried!.pm?.manager.nodeRegistry.isHeard(nodeId));
+  await world.wait('all others to report to it', ELECTED_MS_MAX, areAllThere);
+  for (const machine of world.machines) machine.life?.kill();
+});

@@ -18,8 +18,9 @@ export interface ManagerReplicaHost {
   readonly env: Env;
   readonly replicas: Pick<Replicas, 'execute' | 'get'>;
   readonly leaders: Pick<Leaders, 'of' | 'whenKnown' | 'doubt'>;
+  nodeId(): number;
   topology(): TopologyView;
-  /** Address of the manager that this node has a session with: that one leads. */
+  /** Address of the manager that this node has a session with. */
   sessionAddress(): string | undefined;
 }
 
@@ -55,13 +56,17 @@ export class ManagerReplica implements MetadataSlot {
 
   /**
    * The leading manager's address. A replica on this node knows the leader, or asks the other members after a while. Without a replica it is the address of the
-   * session, which ends when that manager leads no more.
+   * session, which ends when that manager leads no more. A session with this node's own manager doesn't count: that manager may still have the
+   * metadata of a replica that has gone, and would serve it for ever.
    */
   get leaderAddress(): string | undefined {
     const { slot, groupId, host } = this;
     if (slot !== undefined) return host.topology().managerAddress(this.leaderNodeIdOf(slot));
     const address = host.sessionAddress();
-    if (address !== undefined || groupId === undefined) return address;
+    if (groupId === undefined) return address;
+    if (address !== undefined && address !== host.topology().managerAddress(host.nodeId())) return address;
+    const remembered = host.leaders.of(groupId);
+    if (remembered?.nodeId === host.nodeId()) host.leaders.doubt(groupId, remembered);
     const leader = host.leaders.of(groupId);
     if (leader === undefined) this.ask(groupId);
     return leader && host.topology().managerAddress(leader.nodeId);
