@@ -22,7 +22,7 @@ import { PmError } from './errors.js';
 import { Home } from './home/home.js';
 import { markText } from './home/mark.js';
 import { MissingNodes } from './missing-nodes.js';
-import { type ClusterRecord, type State, topologyOf } from './model.js';
+import { type ClusterRecord, type NodeRecord, type State, topologyOf } from './model.js';
 import { Mover } from './moves/mover.js';
 import { Operations } from './moves/operations.js';
 import { NewestMetadata } from './newest-metadata.js';
@@ -112,7 +112,7 @@ export class Manager {
       onState: (state) => this.announce(state),
     });
     const { catalog, nodeRegistry } = this;
-    const metadata = new NewestMetadata(env, catalog, nodeRegistry, options.isReachable);
+    const metadata = new NewestMetadata(env, catalog, nodeRegistry, options.fence, options.isReachable);
     this.metadata = metadata;
     this.passwords = new Passwords(catalog, options, env.log, metadata);
     this.users = new Users(catalog, env.log, metadata);
@@ -137,7 +137,7 @@ export class Manager {
     });
     this.bootstrap = new Bootstrap({
       ...{ env, nodeRegistry: this.nodeRegistry, nodes: options.bootstrapNodes, table: options.defaultTable },
-      state: () => (options.fence() === undefined ? undefined : this.catalog.state),
+      state: () => (this.isLeading ? this.catalog.state : undefined),
       create: (desired) => this.createChecked(desired),
       obey: (password) => this.passwords.obey(password),
     });
@@ -152,8 +152,13 @@ export class Manager {
     return this.catalog.reached();
   }
 
+  /** Called on election: reads what earlier leaders wrote. Rejects when the store fails. */
+  begin(): Promise<void> {
+    return this.metadata.read();
+  }
+
   private get isLeading(): boolean {
-    return this.options.fence() !== undefined && this.catalog.state !== undefined;
+    return this.options.fence() !== undefined && !this.metadata.isReading && this.catalog.state !== undefined;
   }
 
   /** True while this PM has just begun to lead and not all nodes have reported to it yet. */
@@ -180,7 +185,7 @@ export class Manager {
   async register(registration: Registration): Promise<{ clusterId: string; nodeId: number }> {
     checkNode(registration.address, registration.registrationKey);
     this.rivals.refuseForeign(registration.clusterId);
-    const known = knownNode(this.state(), registration);
+    const known = this.knownNode(registration);
     if (known && isSameNode(known, registration)) {
       // Save the new start number in the background: the node may run even if the store is unreachable.
       if (!hasBoot(known, registration.boot)) void this.putNode(registration).catch(() => {});
@@ -195,15 +200,25 @@ export class Manager {
     return this.identity(nodeId);
   }
 
+  /**
+   * A PM that doesn't lead may lag behind: after a restart a node's copy is only as new as its last checkpoint. So it must not refuse a node that
+   * registered later. That node would not start, though the next election may need its vote.
+   */
+  private knownNode(from: Omit<Registration, 'address'>): NodeRecord | undefined {
+    const state = this.state();
+    const { clusterId, nextNodeId } = state.cluster;
+    if (!this.isLeading && from.clusterId === clusterId && (from.nodeId ?? 0) >= nextNodeId)
+      throw new PmError('UNAVAILABLE', `this PM does not lead, and has not heard of node ${from.nodeId} yet`);
+    return knownNode(state, from);
+  }
+
   private putNode(registration: Registration): Promise<State> {
     return this.catalog.commit((current) => registered(current, registration));
   }
 
   /** A session may begin only for a node that is known under this key. */
   openSession(session: NodeSession, clusterId: string, registrationKey: string): void {
-    const state = this.state();
-    const { nodeId } = session;
-    knownNode(state, { registrationKey, nodeId, clusterId });
+    this.knownNode({ registrationKey, nodeId: session.nodeId, clusterId });
     this.nodeRegistry.attach(session);
     session.sendTopology(this.topologyNow!);
     this.bootstrap.sendNoticeTo(session);

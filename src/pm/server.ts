@@ -154,7 +154,7 @@ function joinManager(
     store,
     env,
     address,
-    begin: () => manager.catalog.begin(),
+    begin: () => manager.begin(),
     onChange: () => {
       const other = leadership.otherLeader;
       if (other !== undefined) manager.nodeRegistry.endAll(`the PM at ${other} leads`);

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_LEVEL, FIRST_LEVEL } from '../../src/cluster/features.js';
+import { pause } from '../../src/env.js';
 import { PmError } from '../../src/pm/errors.js';
 import { address, registrationKey, World, type WorldNode, type WorldPm } from './world.js';
 
@@ -216,6 +217,36 @@ test('a second PM follows: it knows what the first wrote, and takes over with th
   await world.clock.pass(1000);
   assert.ok(two.leadership.isLeading);
   assert.deepEqual(await world.register(two, 'b'), { clusterId, nodeId: 2 });
+});
+
+test('a PM that lags behind and does not lead refuses no node that registered since', async () => {
+  const world = new World();
+  const leading = await world.pm('pm-1:9300');
+  const lagging = await world.pm('pm-2:9300');
+  lagging.store.setReachable(false);
+  const identity = await world.register(leading, 'a');
+  const again = { registrationKey: registrationKey('a'), address: address('a', 7000), ...identity };
+  await assert.rejects(lagging.manager.register(again), refusal('UNAVAILABLE', /does not lead/));
+  const ofOtherCluster = { ...again, clusterId: 'other' };
+  await assert.rejects(lagging.manager.register(ofOtherCluster), refusal('FAILED_PRECONDITION', /other/));
+});
+
+test('a PM that is elected and has not read the store yet waits for the nodes before it places a table', async () => {
+  const world = new World();
+  const first = await world.pm('pm-1:9300');
+  await threeNodes(world, first);
+  const next = await world.pm('pm-2:9300');
+  const { store } = next;
+  const list = store.list.bind(store);
+  store.list = (prefix) => pause(store.env, 500).then(() => list(prefix));
+  await world.clock.settle(first.leadership.resign());
+  while (next.leadership.fence() === undefined) await world.clock.pass(1);
+  await world.node(next, 'a');
+  const creating = next.manager.createTable(WISH);
+  await world.clock.pass(1000);
+  for (const key of ['b', 'c']) await world.node(next, key);
+  const { tables } = await world.clock.settle(creating);
+  assert.equal(tables.find(({ name }) => name === WISH.name)?.replicas, 3);
 });
 
 test('tables: names, numbers and modes that cannot be are refused with what was expected', async () => {

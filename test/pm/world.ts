@@ -80,7 +80,7 @@ export class World {
       preferredLeader,
       founding,
     });
-    const begin = (): Promise<void> => manager.catalog.begin();
+    const begin = (): Promise<void> => manager.begin();
     const leadership = new Leadership({ store, env, address, begin, onChange: () => {} });
     joined.leadership = leadership;
     const stop = (): void => {

@@ -127,7 +127,7 @@ export class SimPlacement {
       ...(this.settings.growth && { growth: this.settings.growth }),
       ...more,
     });
-    const begin = (): Promise<void> => manager.catalog.begin();
+    const begin = (): Promise<void> => manager.begin();
     const onChange = (): void => {
       if (leadership.otherLeader !== undefined) manager.nodeRegistry.endAll('another one leads');
     };
