@@ -53,6 +53,8 @@ export class NodeChanges {
 
   /** Removes the node for good. Its tombstone makes PM refuse it should it come back. */
   async remove(word: string): Promise<NodeInfo> {
+    // Right after an election living nodes seem to be down, too.
+    await this.metadata.check();
     const node = this.node(word, 'down');
     await this.catalog.commit((state) => removalOf(state, node, this.nodeRegistry, this.env.wallMs()));
     this.nodeRegistry.forget(node.nodeId);

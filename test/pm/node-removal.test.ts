@@ -136,6 +136,24 @@ test('a node is removed only when it is down and no slot counts on it any more',
   await assert.rejects(world.clock.settle(nodeChanges.remove('b')), refusal('NOT_FOUND', /removed already/));
 });
 
+test('a living node is not removed because it has not found the new PM yet', async () => {
+  const { world, pm } = await clusterOf(['a', 'b', 'c', 'd']);
+  await world.clock.settle(pm.leadership.resign());
+  const next = await world.pm('pm-2:9300');
+  const nodes: WorldNode[] = [];
+  for (const [at, name] of ['a', 'b', 'c'].entries())
+    nodes.push(await world.node(next, name, 7000 + 10 * at));
+  report({ world, pm: next, nodes });
+  const refused = assert.rejects(
+    next.manager.nodeChanges.remove('d'),
+    refusal('FAILED_PRECONDITION', /lives/),
+  );
+  await world.clock.pass(500);
+  nodes.push(await world.node(next, 'd', 7030));
+  report({ world, pm: next, nodes });
+  await world.clock.settle(refused);
+});
+
 test('a removed node that comes back is refused for good, also by the next PM; its address is free', async () => {
   const { world, pm, ...rest } = await clusterOf(['a', 'b', 'c', 'd']);
   const cluster = { world, pm, ...rest };
