@@ -16,11 +16,11 @@ import {
   boardLines,
   clientLines,
   configIn,
+  type FolderState,
   MANAGER_PORT,
   type MachineOptions,
   planMember,
   runMachine,
-  type Standing,
 } from './machine.js';
 import { type MachineFiles, managersOf, writeSecrets } from './machine-folder.js';
 import { ownAddresses, ownName } from './own-address.js';
@@ -36,18 +36,22 @@ export function registerInit(program: Command): void {
 
 function init(options: MachineOptions): Promise<void> {
   return runMachine(options, {
-    isMember: (standing) => standing === 'member',
-    enter: (files, standing) => found(files, options, standing),
+    isMember: (folderState) => folderState === 'member',
+    enter: (files, folderState) => found(files, options, folderState),
     screen,
   });
 }
 
-async function found(files: MachineFiles, options: MachineOptions, standing: Standing): Promise<PlannedFile> {
+async function found(
+  files: MachineFiles,
+  options: MachineOptions,
+  folderState: FolderState,
+): Promise<PlannedFile> {
   const [address = '127.0.0.1'] = options.host === undefined ? ownAddresses() : [options.host];
   const name = options.name ?? ownName();
   const pm = [hostPort(address, Number(options.managerPort ?? MANAGER_PORT))];
   const file = await planMember(files, options, { name, address, manager: true, pm });
-  if (standing === 'founded') return file;
+  if (folderState === 'founded') return file;
   const nowMs = systemEnv(silentLog).wallMs();
   const clusterToken = randomBytes(TOKEN_BYTES).toString('base64url');
   await writeSecrets(files, await makeAuthority(nowMs), { name, clusterToken, nowMs });

@@ -39,9 +39,9 @@ export function registerJoin(program: Command): void {
 async function join(address: string, text: string, options: MachineOptions): Promise<void> {
   const ticket = readTicket(text);
   await runMachine(options, {
-    isMember: (standing, files) => {
-      if (standing !== 'empty') refuseOther(files, ticket);
-      return standing !== 'empty';
+    isMember: (folderState, files) => {
+      if (folderState !== 'empty') refuseOther(files, ticket);
+      return folderState !== 'empty';
     },
     enter: (files) => enter(managerAt(address), ticket, files, options),
     screen,

@@ -42,7 +42,7 @@ export interface MachineOptions {
 
 export const MANAGER_PORT = 9300;
 const READY_POLL_MS = 200;
-const READY_PATIENCE_MS = 30_000;
+const SLOW_START_MS = 30_000;
 
 export function addMachineOptions(command: Command): Command {
   return command
@@ -59,7 +59,7 @@ export function addMachineOptions(command: Command): Command {
     .option('--service', 'write a unit for systemd instead of running in the foreground');
 }
 
-/** Operators export these for commands that ask a cluster; they would also override what this machine's node is told. */
+/** Operators export these for commands that ask a cluster; they would also override the settings of this machine's node. */
 const OF_OTHER_CLUSTERS = ['TALUS_PM', 'TALUS_CLUSTER_TOKEN', 'TALUS_CLUSTER_TOKEN_FILE'];
 
 /** Rejects while another process uses the folder. */
@@ -73,10 +73,10 @@ async function openMachine({ dataDir }: MachineOptions): Promise<MachineFiles> {
 }
 
 /** What is in a machine's folder. `founded`: `init` was stopped before it had written the settings. */
-export type Standing = 'empty' | 'founded' | 'member';
+export type FolderState = 'empty' | 'founded' | 'member';
 
 /** Throws for a node that neither `init` nor `join` has made. */
-function standingOf({ folder, settings, own }: MachineFiles): Standing {
+function folderStateOf({ folder, settings, own }: MachineFiles): FolderState {
   if (existsSync(settings) && existsSync(own)) return 'member';
   if (!existsSync(join(folder, IDENTITY_FILE))) return 'empty';
   if (existsSync(own)) return 'founded';
@@ -156,9 +156,9 @@ async function checkNewMachine(files: MachineFiles, options: MachineOptions): Pr
 /** How a machine comes into its cluster: what `talus init` and `talus join` have of their own. */
 export interface Entrance {
   /** False for a new machine. Throws for a folder that belongs to another cluster. */
-  isMember(standing: Standing, files: MachineFiles): boolean;
+  isMember(folderState: FolderState, files: MachineFiles): boolean;
   /** Makes the machine a member, and plans its settings. They are written last: without them the next attempt begins here. */
-  enter(files: MachineFiles, standing: Standing): Promise<PlannedFile>;
+  enter(files: MachineFiles, folderState: FolderState): Promise<PlannedFile>;
   /** What the operator reads once the node serves clients. */
   screen(cluster: AdminCluster, own: AdminNode, config: NodeConfig, files: MachineFiles): string;
 }
@@ -166,10 +166,10 @@ export interface Entrance {
 /** Runs the machine's node until it is stopped: then the process ends. With `--service` it writes systemd's unit instead. */
 export async function runMachine(options: MachineOptions, entrance: Entrance): Promise<void> {
   const files = await openMachine(options);
-  const standing = standingOf(files);
-  const isMember = entrance.isMember(standing, files);
+  const folderState = folderStateOf(files);
+  const isMember = entrance.isMember(folderState, files);
   if (!isMember) await checkNewMachine(files, options);
-  const file = isMember ? await planSettings(files, options) : await entrance.enter(files, standing);
+  const file = isMember ? await planSettings(files, options) : await entrance.enter(files, folderState);
   await writePrivately(file);
   if (options.service) return installService(files);
   const notes: string[] = [];
@@ -183,7 +183,7 @@ export async function runMachine(options: MachineOptions, entrance: Entrance): P
   process.exit(0);
 }
 
-/** Tells how clients connect. Without a password only clients on the machine itself can, as with Redis. */
+/** The lines that say how clients connect. Without a password only clients on the machine itself can, as with Redis. */
 export function clientLines({ tables }: AdminCluster, config: NodeConfig): readonly string[] {
   const { host, advertiseHost = host, port } = config;
   const isProtected = tables.find(({ name }) => name === 'default')?.passwordProtected ?? false;
@@ -201,7 +201,7 @@ export function clientLines({ tables }: AdminCluster, config: NodeConfig): reado
   return lines;
 }
 
-/** Tells where the board is, which the machine's manager serves. */
+/** The line that says where the board is, which the machine's manager serves. */
 export function boardLines(config: NodeConfig): readonly string[] {
   const { manager, host, advertiseHost = host, managerPort, managerHttpPort = managerPort + 1 } = config;
   const url = `https://${hostPort(reachableHost(advertiseHost), managerHttpPort)}/board/`;
@@ -221,7 +221,7 @@ async function untilReady(
     env,
     timeoutMs: 2000,
   });
-  let isTold = false;
+  let hasWarned = false;
   try {
     while (!isOver.now) {
       const cluster = await client.getCluster().catch(() => undefined);
@@ -231,8 +231,8 @@ async function untilReady(
       const table = cluster?.tables.find(({ name }) => name === 'default');
       const isLed = table?.slotList.every(({ leaderNodeId }) => leaderNodeId !== 0) ?? false;
       if (cluster !== undefined && own !== undefined && isLed) return [cluster, own];
-      if (!isTold && env.monotonicMs() - startedAtMs > READY_PATIENCE_MS) {
-        isTold = true;
+      if (!hasWarned && env.monotonicMs() - startedAtMs > SLOW_START_MS) {
+        hasWarned = true;
         const why = cluster?.risks?.map(({ text }) => `  ${text}\n`).join('') ?? '';
         process.stdout.write(
           `still waiting for the cluster; the log is in ${join(config.dataDir, 'log')}\n${why}`,

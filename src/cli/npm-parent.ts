@@ -5,7 +5,7 @@
 import { readFile } from 'node:fs/promises';
 import { type Env, pause } from '../env.js';
 
-const LOOK_EVERY_MS = 500;
+const POLL_MS = 500;
 /** npm, its shell, this process. */
 const GENERATIONS = 2;
 
@@ -16,7 +16,7 @@ export async function npmEnd(
 ): Promise<void> {
   const npm = script === undefined || /(^|[^&])&([^&]|$)/.test(script) ? undefined : await npmAbove();
   if (npm === undefined) return new Promise(() => {});
-  while (await isNpm(npm)) await pause(env, LOOK_EVERY_MS);
+  while (await isNpm(npm)) await pause(env, POLL_MS);
 }
 
 async function npmAbove(): Promise<number | undefined> {

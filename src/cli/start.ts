@@ -68,7 +68,7 @@ const MANAGER_HTTP_OFFSET = 700;
 
 const MANAGERS_SHOWN_MAX = 3;
 const READY_POLL_MS = 200;
-const READY_PATIENCE_MS = 60_000;
+const SLOW_START_MS = 60_000;
 
 export function registerStart(program: Command): void {
   const command = program.command('start').description('run a whole cluster on this machine');
@@ -213,7 +213,7 @@ async function waitUntilReady(
       client.close();
       return cluster;
     }
-    if (!warned && env.monotonicMs() - startedAtMs > READY_PATIENCE_MS) {
+    if (!warned && env.monotonicMs() - startedAtMs > SLOW_START_MS) {
       warned = true;
       const why = cluster?.risks?.map(({ text }) => `  ${text}\n`).join('') ?? '';
       process.stdout.write(

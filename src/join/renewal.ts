@@ -15,7 +15,7 @@ export interface CertificateFiles {
   readonly tlsCaKeyFile?: string | undefined;
 }
 
-const LOOK_EVERY_MS = 3_600_000;
+const CHECK_EVERY_MS = 3_600_000;
 
 /** Renews the certificate if it is due. Processes call it before they first read the files: after a long stop the old one may have expired. */
 export async function renewCertificate(files: CertificateFiles, nowMs: number): Promise<boolean> {
@@ -42,7 +42,7 @@ export function keepCertificate(files: CertificateFiles, env: Env): () => void {
   let timer: Timer | undefined;
   let isOver = false;
   const lookLater = (): void => {
-    timer = env.after(LOOK_EVERY_MS, async () => {
+    timer = env.after(CHECK_EVERY_MS, async () => {
       try {
         await renewCertificate(files, env.wallMs());
       } catch (error) {

@@ -55,7 +55,7 @@ export function readTicket(text: string): Ticket {
   };
 }
 
-/** Tells why a shown secret is refused; undefined: it is valid. */
+/** Why a shown secret is refused; undefined: it is valid. */
 export function refusalOf(secret: Buffer, authorityKey: string, nowMs: number): string | undefined {
   const end = secret.subarray(0, END_BYTES);
   const proof = secret.subarray(END_BYTES);

@@ -14,7 +14,7 @@ import type { Risk } from './risks.js';
 import type { TableDefaults } from './tables.js';
 import type { NewTable } from './validate.js';
 
-export interface BootstrapParts {
+export interface BootstrapOptions {
   readonly env: Env;
   readonly nodeRegistry: NodeRegistry;
   /** Nodes that must be alive before the table is made. */
@@ -24,7 +24,7 @@ export interface BootstrapParts {
   state(): State | undefined;
   create(desired: NewTable): Promise<State>;
   /** Gives table default the configured password. */
-  obey(password: string): Promise<void>;
+  setPassword(password: string): Promise<void>;
 }
 
 export class Bootstrap {
@@ -33,16 +33,16 @@ export class Bootstrap {
   /** Why the last attempt to make the table failed. */
   private failure: string | undefined;
 
-  constructor(private readonly parts: BootstrapParts) {}
+  constructor(private readonly options: BootstrapOptions) {}
 
   /** Called by each tick and for each new session: makes the table, or sets its password, if that is still to be done. */
-  look(): void {
-    const state = this.parts.state();
+  advance(): void {
+    const state = this.options.state();
     if (state === undefined) return;
     this.announce(this.risks(state)[0]?.text ?? '');
-    const { password } = this.parts.table;
+    const { password } = this.options.table;
     if (tableNamed(state, DEFAULT_TABLE_NAME) === undefined) void this.make(state);
-    else if (password !== undefined) void this.parts.obey(password);
+    else if (password !== undefined) void this.options.setPassword(password);
   }
 
   /** The risk that table default doesn't exist yet, with the reason. Empty once it does. */
@@ -62,13 +62,13 @@ export class Bootstrap {
   private announce(text: string): void {
     if (text === this.notice) return;
     this.notice = text;
-    if (text !== '') this.parts.env.log.info('waiting', { what: text });
-    for (const session of this.parts.nodeRegistry.sessions()) session.sendNotice(text);
+    if (text !== '') this.options.env.log.info('waiting', { what: text });
+    for (const session of this.options.nodeRegistry.sessions()) session.sendNotice(text);
   }
 
   /** The condition that must hold before the table is made; undefined if none is left. */
   private awaited(state: State): string | undefined {
-    const { nodeRegistry, nodes } = this.parts;
+    const { nodeRegistry, nodes } = this.options;
     const alive = state.nodes.filter(({ nodeId }) => nodeRegistry.isAlive(nodeId)).length;
     // Nodes that carry the manager have no setting `bootstrap-nodes` (in-node.ts).
     const setting = state.tables.some(isManagerTable) ? 'those listed in pm' : 'bootstrap-nodes';
@@ -78,7 +78,7 @@ export class Bootstrap {
   }
 
   private async make(state: State): Promise<void> {
-    const { env, table, create } = this.parts;
+    const { env, table, create } = this.options;
     if (this.busy || this.awaited(state) !== undefined) return;
     this.busy = true;
     try {

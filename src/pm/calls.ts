@@ -45,7 +45,7 @@ const FORWARDED = 'talus-forwarded';
 const FORWARD_TIMEOUT_MS = 9000;
 /** How long a forwarded call is still awaited after its PM has lost leadership. If that machine lost power, the call would hang for many seconds. */
 const DEPOSED_MS = 300;
-const LEADER_LOOK_MS = 100;
+const LEADER_POLL_MS = 100;
 
 export class Calls {
   private readonly channels = new Map<string, GrpcClient>();
@@ -126,13 +126,13 @@ export class Calls {
     let timer: Timer | undefined;
     const deposed = new Promise<never>((_resolve, reject) => {
       const why = `outcome unknown, the change may have happened: the PM at ${leader} has not answered, and leads no more`;
-      const look = (): void => {
+      const poll = (): void => {
         timer =
           this.options.otherLeader() === leader
-            ? env.after(LEADER_LOOK_MS, look)
+            ? env.after(LEADER_POLL_MS, poll)
             : env.after(DEPOSED_MS, () => reject(new PmError('UNAVAILABLE', why)));
       };
-      look();
+      poll();
     });
     return Promise.race([call, deposed]).finally(() => timer?.cancel());
   }

@@ -8,7 +8,7 @@
 import type { Env, Timer } from '../env.js';
 import type { StoreChange, StoreView, Watch, WatchHandlers } from './store.js';
 
-interface WatchAnswer {
+interface WatchResponse {
   readonly created: boolean;
   readonly canceled: boolean;
   readonly cancel_reason: string;
@@ -19,14 +19,14 @@ interface WatchAnswer {
 }
 
 interface WatchStream {
-  on(event: 'data', run: (answer: WatchAnswer) => void): unknown;
+  on(event: 'data', run: (answer: WatchResponse) => void): unknown;
   on(event: 'error', run: (error: Error) => void): unknown;
   on(event: 'end', run: () => void): unknown;
   write(request: object): void;
   cancel(): void;
 }
 
-interface WatchParts {
+interface EtcdWatchOptions {
   readonly env: Env;
   list(): Promise<StoreView>;
   openStream(): Promise<unknown>;
@@ -46,24 +46,24 @@ export class EtcdWatch implements Watch {
 
   constructor(
     private readonly handlers: WatchHandlers,
-    private readonly parts: WatchParts,
+    private readonly options: EtcdWatchOptions,
   ) {
-    this.timer = parts.env.after(0, () => void this.begin());
+    this.timer = options.env.after(0, () => void this.begin());
   }
 
   close(): void {
     this.closed = true;
     this.timer?.cancel();
     this.dropStream();
-    this.parts.onClosed();
+    this.options.onClosed();
   }
 
   private async begin(): Promise<void> {
     try {
-      const view = await this.parts.list();
+      const view = await this.options.list();
       if (this.closed) return;
       this.handlers.onSnapshot(view);
-      const stream = (await this.parts.openStream()) as WatchStream;
+      const stream = (await this.options.openStream()) as WatchStream;
       if (this.closed) return stream.cancel();
       this.follow(stream, view.revision + 1);
     } catch (error) {
@@ -81,10 +81,10 @@ export class EtcdWatch implements Watch {
     stream.on('data', (answer) => {
       if (this.stream === stream) this.take(answer);
     });
-    stream.write({ create_request: { ...this.parts.range, start_revision: startRevision } });
+    stream.write({ create_request: { ...this.options.range, start_revision: startRevision } });
   }
 
-  private take(answer: WatchAnswer): void {
+  private take(answer: WatchResponse): void {
     if (answer.canceled) {
       this.beginAgain(`canceled: ${answer.cancel_reason || 'history compacted'}`);
       return;
@@ -93,8 +93,8 @@ export class EtcdWatch implements Watch {
     if (answer.events.length > 0) this.handlers.onChanges(answer.events.map((event) => this.change(event)));
   }
 
-  private change(event: WatchAnswer['events'][number]): StoreChange {
-    const key = this.parts.nameOf(event.kv.key);
+  private change(event: WatchResponse['events'][number]): StoreChange {
+    const key = this.options.nameOf(event.kv.key);
     const revision = Number(event.kv.mod_revision);
     if (event.type === 'Delete') return { kind: 'delete', key, revision };
     return { kind: 'put', record: { key, value: event.kv.value.toString(), revision } };
@@ -103,9 +103,9 @@ export class EtcdWatch implements Watch {
   private beginAgain(why: string): void {
     this.dropStream();
     if (this.closed) return;
-    this.parts.env.log.warn('etcd watch interrupted', { why, retryMs: this.backoffMs });
+    this.options.env.log.warn('etcd watch interrupted', { why, retryMs: this.backoffMs });
     this.timer?.cancel();
-    this.timer = this.parts.env.after(this.backoffMs, () => void this.begin());
+    this.timer = this.options.env.after(this.backoffMs, () => void this.begin());
     this.backoffMs = Math.min(this.backoffMs * 2, BACKOFF_MAX_MS);
   }
 

@@ -58,7 +58,7 @@ export async function startCarriedManager(settings: CarrierSettings, node: Carri
     store,
     env,
     security,
-    tellNode: tellPmAddress,
+    sendAddress: tellPmAddress,
     founding,
     isReachable,
     clusterId,

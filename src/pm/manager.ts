@@ -69,7 +69,7 @@ export interface ManagerOptions extends PasswordHashing {
   /** Asks the PM at an address about its cluster. */
   readonly askPm?: (address: string) => Promise<AdminCluster>;
   /** Sends this PM's address to a node that has no session here. */
-  readonly tellNode?: (node: NodeInfo, cluster: ClusterRecord) => Promise<void>;
+  readonly sendAddress?: (node: NodeInfo, cluster: ClusterRecord) => Promise<void>;
   /** Whether the node that carries this PM can reach the given node. */
   readonly isReachable?: ((nodeId: number) => boolean) | undefined;
   /** Name of the node that should lead every slot of which it has a replica, a new table's slots from the start. */
@@ -120,7 +120,7 @@ export class Manager {
     this.operations = new Operations(env, catalog, nodeRegistry, this.nodeChanges, metadata);
     this.slotRecovery = new SlotRecovery(env, catalog, nodeRegistry, metadata);
     this.home = new Home(store, catalog, metadata, (state) => this.placementView(state));
-    this.missingNodes = new MissingNodes(env, nodeRegistry, options.tellNode ?? (async () => {}));
+    this.missingNodes = new MissingNodes(env, nodeRegistry, options.sendAddress ?? (async () => {}));
     this.growth = new Growth(env, options.growth ?? { bytes: 0, ops: 0, slots: 0 }, nodeRegistry);
     this.planning = new Planning(env, catalog, metadata, [
       renewals(nodeRegistry),
@@ -139,7 +139,7 @@ export class Manager {
       ...{ env, nodeRegistry: this.nodeRegistry, nodes: options.bootstrapNodes, table: options.defaultTable },
       state: () => (this.isLeading ? this.catalog.state : undefined),
       create: (desired) => this.createChecked(desired),
-      obey: (password) => this.passwords.obey(password),
+      setPassword: (password) => this.passwords.setConfigured(password),
     });
     this.armTick();
   }
@@ -222,7 +222,7 @@ export class Manager {
     this.nodeRegistry.attach(session);
     session.sendTopology(this.topologyNow!);
     this.bootstrap.sendNoticeTo(session);
-    this.bootstrap.look();
+    this.bootstrap.advance();
   }
 
   closeSession(session: NodeSession): void {
@@ -336,8 +336,8 @@ export class Manager {
     this.timer = this.options.env.after(TICK_MS, () => {
       if (this.closed) return;
       this.armTick();
-      this.bootstrap.look();
-      this.missingNodes.look(this.isLeading ? this.catalog.state : undefined);
+      this.bootstrap.advance();
+      this.missingNodes.tick(this.isLeading ? this.catalog.state : undefined);
       this.planning.tick(this.isLeading);
       if (this.options.balanceLeaders && this.isLeading) this.balance();
     });

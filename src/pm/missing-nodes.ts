@@ -19,11 +19,11 @@ export class MissingNodes {
     private readonly env: Pick<Env, 'monotonicMs'>,
     private readonly nodeRegistry: Pick<NodeRegistry, 'isAlive'>,
     /** Sends the address to one node. Rejects if the node can't be reached. */
-    private readonly tell: (node: NodeInfo, cluster: ClusterRecord) => Promise<void>,
+    private readonly sendAddress: (node: NodeInfo, cluster: ClusterRecord) => Promise<void>,
   ) {}
 
   /** Called by each tick; `state` is undefined while this PM doesn't lead. */
-  look(state: State | undefined): void {
+  tick(state: State | undefined): void {
     if (state === undefined) return this.dueMs.clear();
     const nowMs = this.env.monotonicMs();
     const missing = latestAtEachAddress(state.nodes).filter(
@@ -36,7 +36,7 @@ export class MissingNodes {
     for (const node of due) {
       this.dueMs.set(node.nodeId, nowMs + REST_MS);
       // The call fails when the node is down or of an earlier version.
-      void this.tell(node, state.cluster).catch(() => {});
+      void this.sendAddress(node, state.cluster).catch(() => {});
     }
   }
 }

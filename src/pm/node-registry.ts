@@ -43,7 +43,7 @@ export interface LeaderView {
   readonly sinceMs: number;
 }
 
-interface NodeLife {
+interface KnownNode {
   session: NodeSession | undefined;
   report: NodeReport | undefined;
   /** group -> replica of the last report. */
@@ -61,7 +61,7 @@ export class NodeRegistry {
   readonly loads = new SlotLoads();
   readonly busySlots = new BusySlots();
   private readonly lastingLoads = new LastingLoads();
-  private readonly lives = new Map<number, NodeLife>();
+  private readonly nodes = new Map<number, KnownNode>();
   private readonly leaders = new Map<number, LeaderView>();
   /** group -> nodes whose last report has a replica of it. */
   private readonly holders = new Map<number, Set<number>>();
@@ -85,80 +85,80 @@ export class NodeRegistry {
 
   /** A newer session of a node replaces the older one. */
   attach(session: NodeSession): void {
-    const life = this.life(session.nodeId);
-    life.session?.end('replaced by a newer session of the same node');
-    life.session = session;
-    life.heardMs = this.env.monotonicMs();
-    life.upSinceMs = life.heardMs;
-    life.hasReported = false;
+    const node = this.entryOf(session.nodeId);
+    node.session?.end('replaced by a newer session of the same node');
+    node.session = session;
+    node.heardMs = this.env.monotonicMs();
+    node.upSinceMs = node.heardMs;
+    node.hasReported = false;
   }
 
   detach(session: NodeSession): void {
-    const life = this.lives.get(session.nodeId);
-    if (life?.session !== session) return;
-    life.session = undefined;
+    const node = this.nodes.get(session.nodeId);
+    if (node?.session !== session) return;
+    node.session = undefined;
     this.forgetLeadership(session.nodeId, () => true);
   }
 
   report(report: NodeReport): void {
-    const life = this.life(report.nodeId);
+    const node = this.entryOf(report.nodeId);
     // A report without changes of replicas has the same array object as the last one (rpc/report-news.ts).
-    const isNews = !life.hasReported || life.report?.replicas !== report.replicas;
-    life.report = report;
-    life.hasReported = true;
-    life.damaged = new Map(report.damaged?.map((member) => [member.groupId, member]));
-    life.heardMs = this.env.monotonicMs();
-    if (isNews) this.noteReplicas(life, report);
+    const isNews = !node.hasReported || node.report?.replicas !== report.replicas;
+    node.report = report;
+    node.hasReported = true;
+    node.damaged = new Map(report.damaged?.map((member) => [member.groupId, member]));
+    node.heardMs = this.env.monotonicMs();
+    if (isNews) this.noteReplicas(node, report);
   }
 
-  private noteReplicas(life: NodeLife, report: NodeReport): void {
+  private noteReplicas(node: KnownNode, report: NodeReport): void {
     const replicas = new Map(report.replicas.map((replica) => [replica.groupId, replica]));
-    this.noteHolder(report.nodeId, life.replicas, replicas);
+    this.noteHolder(report.nodeId, node.replicas, replicas);
     this.forgetLeadership(report.nodeId, (groupId) => replicas.get(groupId)?.role !== 'leader');
-    life.replicas = replicas;
+    node.replicas = replicas;
     for (const replica of report.replicas) {
       if (replica.role === 'leader') this.noteLeader(report.nodeId, replica);
     }
   }
 
   isAlive(nodeId: number): boolean {
-    const life = this.lives.get(nodeId);
-    return life?.session !== undefined && this.env.monotonicMs() - life.heardMs <= ALIVE_MS;
+    const node = this.nodes.get(nodeId);
+    return node?.session !== undefined && this.env.monotonicMs() - node.heardMs <= ALIVE_MS;
   }
 
   /** The node is alive and has reported in this session. */
   isHeard(nodeId: number): boolean {
-    return this.isAlive(nodeId) && this.lives.get(nodeId)!.hasReported;
+    return this.isAlive(nodeId) && this.nodes.get(nodeId)!.hasReported;
   }
 
   /** Milliseconds since the session came up; 0 for a node that is not alive. */
   upForMs(nodeId: number): number {
-    return this.isAlive(nodeId) ? this.env.monotonicMs() - this.lives.get(nodeId)!.upSinceMs : 0;
+    return this.isAlive(nodeId) ? this.env.monotonicMs() - this.nodes.get(nodeId)!.upSinceMs : 0;
   }
 
   pidOf(nodeId: number): number {
-    return this.lives.get(nodeId)?.report?.pid ?? 0;
+    return this.nodes.get(nodeId)?.report?.pid ?? 0;
   }
 
   versionOf(nodeId: number): string {
-    return this.lives.get(nodeId)?.report?.version ?? '';
+    return this.nodes.get(nodeId)?.report?.version ?? '';
   }
 
   certificateEndsMs(nodeId: number): number | undefined {
-    return this.lives.get(nodeId)?.report?.certificateEndsMs;
+    return this.nodes.get(nodeId)?.report?.certificateEndsMs;
   }
 
   replicaOf(nodeId: number, groupId: number): ReplicaReport | undefined {
-    return this.lives.get(nodeId)?.replicas.get(groupId);
+    return this.nodes.get(nodeId)?.replicas.get(groupId);
   }
 
   get damagedNodeIds(): readonly number[] {
-    return [...this.lives].flatMap(([nodeId, { damaged }]) => (damaged.size > 0 ? [nodeId] : []));
+    return [...this.nodes].flatMap(([nodeId, { damaged }]) => (damaged.size > 0 ? [nodeId] : []));
   }
 
   /** What the node last reported as wrong with its own member. */
   damageOf(nodeId: number, groupId: number): DamagedMember | undefined {
-    return this.lives.get(nodeId)?.damaged.get(groupId);
+    return this.nodes.get(nodeId)?.damaged.get(groupId);
   }
 
   /** Nodes that last reported a replica of the group, by id. */
@@ -180,33 +180,33 @@ export class NodeRegistry {
   /** Forgets a node that was removed and is down. */
   forget(nodeId: number): void {
     this.forgetLeadership(nodeId, () => true);
-    this.noteHolder(nodeId, this.lives.get(nodeId)?.replicas ?? new Map(), new Map());
-    this.lives.delete(nodeId);
+    this.noteHolder(nodeId, this.nodes.get(nodeId)?.replicas ?? new Map(), new Map());
+    this.nodes.delete(nodeId);
   }
 
   /** The highest epoch that any node has reported. */
   epochSeen(): number {
     return maxOf(
-      [...this.lives.values()].map((life) => life.report?.epoch ?? 0),
+      [...this.nodes.values()].map((node) => node.report?.epoch ?? 0),
       0,
     );
   }
 
   /** Resolves when all living nodes know this topology or a newer one, or after `HEARING_MS_MAX`. */
   async untilAllKnow(epoch: number): Promise<void> {
-    const isBehind = ([nodeId, { report }]: [number, NodeLife]): boolean =>
+    const isBehind = ([nodeId, { report }]: [number, KnownNode]): boolean =>
       this.isHeard(nodeId) && report!.epoch < epoch;
     const deadlineMs = this.env.monotonicMs() + HEARING_MS_MAX;
-    while ([...this.lives].some(isBehind) && this.env.monotonicMs() < deadlineMs)
+    while ([...this.nodes].some(isBehind) && this.env.monotonicMs() < deadlineMs)
       await pause(this.env, HEARING_POLL_MS);
   }
 
   sessions(): readonly NodeSession[] {
-    return [...this.lives.values()].flatMap(({ session }) => (session ? [session] : []));
+    return [...this.nodes.values()].flatMap(({ session }) => (session ? [session] : []));
   }
 
   sessionOf(nodeId: number): NodeSession | undefined {
-    return this.lives.get(nodeId)?.session;
+    return this.nodes.get(nodeId)?.session;
   }
 
   endAll(why: string): void {
@@ -241,18 +241,18 @@ export class NodeRegistry {
 
   /** Forgets the node as leader of the groups that `isOver` picks. Call it before `replicas` is replaced: it searches only those groups. */
   private forgetLeadership(nodeId: number, isOver: (groupId: number) => boolean): void {
-    for (const groupId of this.lives.get(nodeId)?.replicas.keys() ?? []) {
+    for (const groupId of this.nodes.get(nodeId)?.replicas.keys() ?? []) {
       if (this.leaders.get(groupId)?.nodeId === nodeId && isOver(groupId)) this.leaders.delete(groupId);
     }
   }
 
-  private life(nodeId: number): NodeLife {
-    let life = this.lives.get(nodeId);
-    if (life === undefined) {
+  private entryOf(nodeId: number): KnownNode {
+    let node = this.nodes.get(nodeId);
+    if (node === undefined) {
       const nothing = { session: undefined, report: undefined, replicas: new Map(), damaged: new Map() };
-      life = { ...nothing, heardMs: 0, upSinceMs: 0, hasReported: false };
-      this.lives.set(nodeId, life);
+      node = { ...nothing, heardMs: 0, upSinceMs: 0, hasReported: false };
+      this.nodes.set(nodeId, node);
     }
-    return life;
+    return node;
   }
 }

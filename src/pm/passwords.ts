@@ -32,7 +32,8 @@ export interface PasswordChange {
 type Hashes = Pick<TableInfo, 'passwordHash' | 'olderPasswordHash'>;
 
 export class Passwords {
-  private isObeying = false;
+  /** True while the configured password is being set, and once it is. */
+  private isConfiguredSet = false;
 
   constructor(
     private readonly catalog: Catalog,
@@ -50,22 +51,22 @@ export class Passwords {
   }
 
   /** Gives table default the configured password, once in the life of this process. After a failure the next call tries again. */
-  async obey(password: string): Promise<void> {
-    if (this.isObeying) return;
-    this.isObeying = true;
+  async setConfigured(password: string): Promise<void> {
+    if (this.isConfiguredSet) return;
+    this.isConfiguredSet = true;
     try {
-      await this.obeyNow(password);
+      await this.trySetConfigured(password);
     } catch (error) {
-      this.isObeying = false;
+      this.isConfiguredSet = false;
       this.log.warn('the password of the configuration is not set yet', { why: String(error) });
     }
   }
 
-  private async obeyNow(password: string): Promise<void> {
+  private async trySetConfigured(password: string): Promise<void> {
     const { cluster, tables } = this.catalog.reached();
     const table = tables.find(({ name }) => name === DEFAULT_TABLE_NAME);
-    const { obeyedPasswordHash: obeyed } = cluster;
-    if (table === undefined || (obeyed && (await this.hashing.verifyPassword(password, obeyed)))) return;
+    const { obeyedPasswordHash: applied } = cluster;
+    if (table === undefined || (applied && (await this.hashing.verifyPassword(password, applied)))) return;
     const after = await this.hashesAfter(table, { password, dropOld: false });
     await this.put(DEFAULT_TABLE_NAME, async () => after, { obeyedPasswordHash: after.passwordHash! });
     if (after.passwordHash !== table.passwordHash)

@@ -36,7 +36,7 @@ export interface PlacementOptions {
   /** The cluster that this process belongs to; empty: none yet. */
   clusterId(): string;
   /** Called with the activity that a node reports. */
-  heard(nodeId: number, activity: Activity): void;
+  onActivity(nodeId: number, activity: Activity): void;
 }
 
 type Stream = ServerDuplexStream<SessionRequest, SessionResponse>;
@@ -96,7 +96,7 @@ class StreamSession implements NodeSession {
   private sent: Topology | undefined;
   private takesChanges = false;
   private blocked = false;
-  private readonly heard = new KnownReplicas();
+  private readonly replicas = new KnownReplicas();
 
   constructor(
     private readonly stream: Stream,
@@ -136,7 +136,7 @@ class StreamSession implements NodeSession {
     if (this.ended) return;
     if (message.hello) this.hello(message.hello);
     if (message.report) this.report(decodeReport(message.report));
-    if (message.report?.activity) this.options.heard(this.nodeId, message.report.activity);
+    if (message.report?.activity) this.options.onActivity(this.nodeId, message.report.activity);
   }
 
   private hello(hello: Hello): void {
@@ -158,7 +158,7 @@ class StreamSession implements NodeSession {
         `report: of node ${report.nodeId} in a session of node ${this.nodeId}`,
       );
     }
-    this.options.manager.report(this.heard.wholeOf(report));
+    this.options.manager.report(this.replicas.wholeOf(report));
   }
 
   private write(message: SessionResponse): void {

@@ -49,7 +49,7 @@ export async function runPm(config: PmConfig, notes: readonly string[] = []): Pr
 async function startIn(folder: ProcessFolder, config: PmConfig, security: Security): Promise<Pm> {
   const env = systemEnv(folder.log);
   const store = await openStore(config, env);
-  const pm = await startPmServer(config, { store, env, security, tellNode: tellPmAddress }).catch(
+  const pm = await startPmServer(config, { store, env, security, sendAddress: tellPmAddress }).catch(
     async (error: unknown) => {
       await store.close();
       throw error;

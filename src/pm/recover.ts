@@ -46,8 +46,8 @@ export async function recover(config: PmConfig, desired: RecoverRequest): Promis
     const founded = recovered(withoutManager(topology), newId(env), env.wallMs());
     // Record the configured password as applied, as the lost PM had: otherwise it would replace one that an operator has set since.
     const { defaultTablePassword: password } = config;
-    const obeyed = password !== undefined && { obeyedPasswordHash: await hashPassword(password) };
-    const state = { ...founded, cluster: { ...founded.cluster, ...obeyed } };
+    const applied = password !== undefined && { obeyedPasswordHash: await hashPassword(password) };
+    const state = { ...founded, cluster: { ...founded.cluster, ...applied } };
     const store = await openStore(config, env);
     try {
       await writeMetadata(store, state);

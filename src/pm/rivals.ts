@@ -10,7 +10,7 @@ import type { AdminCluster } from '../rpc/admin-wire.js';
 import { PmError } from './errors.js';
 import type { State } from './model.js';
 
-export interface RivalsParts {
+export interface RivalsOptions {
   readonly env: Env;
   state(): State;
   /** Asks another PM about its cluster; rejects when that one doesn't answer. */
@@ -25,18 +25,18 @@ const PMS_ASKED_MAX = 8;
 export class Rivals {
   private seen: { readonly text: string; readonly atMs: number } | undefined;
 
-  constructor(private readonly parts: RivalsParts) {}
+  constructor(private readonly options: RivalsOptions) {}
 
   /** Why this PM takes no nodes; undefined: it does. */
   get notice(): string | undefined {
-    const { seen, parts } = this;
-    const isRecent = seen !== undefined && parts.env.monotonicMs() - seen.atMs < REMEMBERED_MS;
-    return isRecent && parts.state().nodes.length === 0 ? seen.text : undefined;
+    const { seen, options } = this;
+    const isRecent = seen !== undefined && options.env.monotonicMs() - seen.atMs < REMEMBERED_MS;
+    return isRecent && options.state().nodes.length === 0 ? seen.text : undefined;
   }
 
   /** Refuses a node of another cluster. */
   refuseForeign(clusterId: string | undefined): void {
-    const { cluster, nodes } = this.parts.state();
+    const { cluster, nodes } = this.options.state();
     if (!clusterId || clusterId === cluster.clusterId) return;
     const why = `the node belongs to cluster ${clusterId}, this is ${cluster.clusterId}`;
     if (nodes.length > 0) throw new PmError('FAILED_PRECONDITION', why);
@@ -50,7 +50,7 @@ export class Rivals {
 
   /** Refuses a new node if another PM has a cluster already. */
   async refuseSecond(pmAddresses: readonly string[]): Promise<void> {
-    const { askPm } = this.parts;
+    const { askPm } = this.options;
     const asked = askPm === undefined ? [] : pmAddresses.slice(0, PMS_ASKED_MAX);
     await Promise.all(
       asked.map(async (address) => {
@@ -64,13 +64,13 @@ export class Rivals {
 
   /** Whether this PM must refuse nodes: it has none, and the other cluster has some. If both are empty, the smaller cluster id wins. */
   private givesWayTo({ clusterId, nodes }: AdminCluster): boolean {
-    const own = this.parts.state();
+    const own = this.options.state();
     if (clusterId === own.cluster.clusterId || own.nodes.length > 0) return false;
     return nodes.length > 0 || clusterId < own.cluster.clusterId;
   }
 
   private second(address: string, { clusterId }: AdminCluster): string {
-    const own = this.parts.state().cluster.clusterId;
+    const own = this.options.state().cluster.clusterId;
     return (
       `the PM at ${address} has a cluster already (${clusterId}), and this one would make another (${own}): ` +
       'several PMs need their metadata in etcd (metadata: etcd://...), one with embedded metadata stands alone'
@@ -78,7 +78,7 @@ export class Rivals {
   }
 
   private note(text: string): void {
-    const { env } = this.parts;
+    const { env } = this.options;
     if (this.notice !== text) env.log.warn('this PM takes no nodes', { why: text });
     this.seen = { text, atMs: env.monotonicMs() };
   }

@@ -60,7 +60,7 @@ export interface PmParts {
   readonly httpCertificate?: ShownCertificate | undefined;
   readonly pmProcess?: HomeService['pmProcess'];
   /** Sends PM's address to a node that has no session here. Absent: no node gets it. */
-  readonly tellNode?: typeof tellPmAddress;
+  readonly sendAddress?: typeof tellPmAddress;
 }
 
 export interface Pm {
@@ -121,7 +121,7 @@ export async function startPmServer(config: ServerSettings, parts: PmParts): Pro
 
 function joinManager(
   config: ServerSettings,
-  { store, env, security, tellNode, founding, isReachable }: PmParts,
+  { store, env, security, sendAddress, founding, isReachable }: PmParts,
   address: string,
 ): { readonly manager: Manager; readonly leadership: Leadership } {
   // Manager and leadership need each other, but only once both exist: the store never calls back at once.
@@ -144,9 +144,9 @@ function joinManager(
     growth: growthLimits(config),
     trouble: () => joined.leadership?.trouble,
     askPm: (address) => clusterAt(address, security, env),
-    ...(tellNode && {
-      tellNode: ({ host, peerPort }: NodeInfo, { clusterId, epoch }: ClusterRecord) =>
-        tellNode(hostPort(host, peerPort), { address, clusterId, epoch }, security, env),
+    ...(sendAddress && {
+      sendAddress: ({ host, peerPort }: NodeInfo, { clusterId, epoch }: ClusterRecord) =>
+        sendAddress(hostPort(host, peerPort), { address, clusterId, epoch }, security, env),
     }),
     preferredLeader: config.preferredLeader,
   });
@@ -209,11 +209,11 @@ function addServices(
     tokenRequired: true,
     otherLeader,
   });
-  const heard: PlacementOptions['heard'] = (nodeId, activity) => {
+  const onActivity: PlacementOptions['onActivity'] = (nodeId, activity) => {
     manager.nodeRegistry.noteLoads(nodeId, activity);
-    site.board.heard(nodeId, activity);
+    site.board.noteActivity(nodeId, activity);
   };
-  const sessions = placementHandlers({ manager, calls: placement, otherLeader, clusterId, heard });
+  const sessions = placementHandlers({ manager, calls: placement, otherLeader, clusterId, onActivity });
   server.addService(placementDefinition, sessions);
   const moves = new Calls({ service: moveService(), security, env, tokenRequired: true, otherLeader });
   server.addService(

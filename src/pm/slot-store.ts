@@ -40,7 +40,7 @@ import {
 import { WatchList } from './watch-list.js';
 
 /** Polling interval for what raises no event: that another node leads, and that an attempt to be elected failed. */
-const LOOK_MS = 250;
+const POLL_MS = 250;
 const RESIGN_MS = 500;
 
 export class SlotStore implements MetadataStore {
@@ -63,10 +63,10 @@ export class SlotStore implements MetadataStore {
     // Called when an entry was just applied or the leader has changed: nothing may be proposed in the middle of that.
     slot.onChange = () => {
       this.followRows();
-      env.defer(() => this.look());
+      env.defer(() => this.refresh());
     };
     this.followRows();
-    this.lookLater();
+    this.pollLater();
   }
 
   get trouble(): string | undefined {
@@ -96,7 +96,7 @@ export class SlotStore implements MetadataStore {
   campaign(candidate: string, handlers: CampaignHandlers): Campaign {
     const active = new SlotCampaign(this, this.slot, this.env, candidate, handlers);
     this.active = active;
-    this.env.defer(() => active.look());
+    this.env.defer(() => active.refresh());
     return active;
   }
 
@@ -117,20 +117,20 @@ export class SlotStore implements MetadataStore {
     if (answer.kind === 'refused')
       throw new StoreError(`the manager's slot refused: ${answer.why}`, answer.isLasting);
     if (answer.revision === REFUSED) return { kind: 'conflict' };
-    this.look();
+    this.refresh();
     return { kind: 'committed', revision: answer.revision };
   }
 
   private async catchUp(): Promise<void> {
     if (!(await this.slot.catchUp()))
       throw new StoreError(this.trouble ?? "the manager's slot does not answer");
-    this.look();
+    this.refresh();
   }
 
-  private look(): void {
+  private refresh(): void {
     if (this.isClosed) return;
     this.followRows();
-    this.active?.look();
+    this.active?.refresh();
   }
 
   private followRows(): void {
@@ -169,10 +169,10 @@ export class SlotStore implements MetadataStore {
     this.isRenewed = false;
   }
 
-  private lookLater(): void {
-    this.timer = this.env.after(LOOK_MS, () => {
-      this.look();
-      if (!this.isClosed) this.lookLater();
+  private pollLater(): void {
+    this.timer = this.env.after(POLL_MS, () => {
+      this.refresh();
+      if (!this.isClosed) this.pollLater();
     });
   }
 }
@@ -193,7 +193,7 @@ class SlotCampaign implements Campaign {
     private readonly handlers: CampaignHandlers,
   ) {}
 
-  look(): void {
+  refresh(): void {
     if (this.isOver) return;
     const { ledTerm } = this.slot;
     if (ledTerm !== this.term) {
@@ -221,7 +221,7 @@ class SlotCampaign implements Campaign {
     await Promise.race([given.catch(() => undefined), pause(this.env, RESIGN_MS)]);
   }
 
-  /** Writes this manager's address under the leader's key. After a failure the next `look` tries again. */
+  /** Writes this manager's address under the leader's key. After a failure the next `refresh` tries again. */
   private async attempt(term: number): Promise<void> {
     this.isTrying = true;
     try {

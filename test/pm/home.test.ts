@@ -128,7 +128,7 @@ class Cluster {
   toNodes(from: WorldPm, stop = new Interruption(), dryRun = false): Promise<Outcome | undefined> {
     const nodes: Nodes = {
       check: () => stop.around(async () => {}),
-      tell: (_node, topology) =>
+      sendTopology: (_node, topology) =>
         stop.around(async () => {
           this.topologyOfNodes ??= topology;
           this.carried ??= this.startCarried();

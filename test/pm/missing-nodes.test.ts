@@ -24,7 +24,7 @@ test('only nodes that stay away are told, again and again, and none while anothe
   const missing = new MissingNodes(env, { isAlive }, tell);
   const pass = async (seconds: number, isLeading = true): Promise<void> => {
     for (let second = 0; second < seconds; second++) {
-      missing.look(isLeading ? pm.manager.state() : undefined);
+      missing.tick(isLeading ? pm.manager.state() : undefined);
       await world.clock.pass(1000);
     }
   };

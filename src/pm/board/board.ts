@@ -51,7 +51,7 @@ export class Board {
   constructor(private readonly options: BoardOptions) {}
 
   /** Called with the activity that a node reports. */
-  heard(nodeId: number, activity: Activity): void {
+  noteActivity(nodeId: number, activity: Activity): void {
     const { env, manager } = this.options;
     this.history.add(nodeId, env.monotonicMs(), activity, manager.catalog.state?.tables ?? []);
   }
@@ -129,14 +129,14 @@ export class Board {
 
   private async asked<Request extends DataAccess, Page>(
     request: Request,
-    look: (node: DataNode, request: Request) => Promise<Page>,
+    read: (node: DataNode, request: Request) => Promise<Page>,
     metadata: Session['metadata'],
   ): Promise<Page> {
     const listed = await this.options.admin.call('ListNodes', {}, metadata);
     const node = (listed as { readonly nodes: readonly AdminNode[] }).nodes.find(({ alive }) => alive);
     if (node === undefined) throw new HttpError(503, 'no node is up');
     try {
-      return await look(node, request);
+      return await read(node, request);
     } catch (error) {
       if (error instanceof RespError) throw new HttpError(409, error.message);
       throw error;

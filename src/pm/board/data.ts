@@ -5,7 +5,7 @@
  * Everything is paged: so many keys, so many elements, so many bytes of a string at a time.
  */
 import { pushAll } from '../../lists.js';
-import { type Answer, RespClient, RespError } from './resp-client.js';
+import { type PlainReply, RespClient, RespError } from './resp-client.js';
 import type { DataAccess, KeysPage, KeysRequest, ValuePage, ValueRequest } from './wire.js';
 
 export interface DataNode {
@@ -62,29 +62,29 @@ export function contentOf(node: DataNode, request: ValueRequest): Promise<ValueP
   });
 }
 
-type Part = Pick<ValuePage, 'size' | 'rows' | 'cursor'>;
-type Reader = (client: RespClient, key: Buffer, cursor: string) => Promise<Part>;
+type ValueRows = Pick<ValuePage, 'size' | 'rows' | 'cursor'>;
+type Reader = (client: RespClient, key: Buffer, cursor: string) => Promise<ValueRows>;
 
 const READERS: Readonly<Record<string, Reader>> = {
   string: async (client, key, cursor) => {
-    const from = placeOf(cursor);
+    const from = offsetOf(cursor);
     const size = Number(await client.ask('STRLEN', key));
     const part = await client.ask('GETRANGE', key, `${from}`, `${from + STRING_BYTES - 1}`);
-    return { size, rows: [[textOf(part)]], cursor: nextPlace(from + STRING_BYTES, size) };
+    return { size, rows: [[textOf(part)]], cursor: nextCursor(from + STRING_BYTES, size) };
   },
   list: async (client, key, cursor) => {
-    const from = placeOf(cursor);
+    const from = offsetOf(cursor);
     const size = Number(await client.ask('LLEN', key));
     const items = await client.ask('LRANGE', key, `${from}`, `${from + ELEMENTS - 1}`);
     const rows = listOf(items).map((item, at) => [`${from + at}`, textOf(item)]);
-    return { size, rows, cursor: nextPlace(from + ELEMENTS, size) };
+    return { size, rows, cursor: nextCursor(from + ELEMENTS, size) };
   },
   zset: async (client, key, cursor) => {
-    const from = placeOf(cursor);
+    const from = offsetOf(cursor);
     const size = Number(await client.ask('ZCARD', key));
     const items = await client.ask('ZRANGE', key, `${from}`, `${from + ELEMENTS - 1}`, 'WITHSCORES');
     const rows = pairsOf(items).map(([member, score]) => [score!, member!]);
-    return { size, rows, cursor: nextPlace(from + ELEMENTS, size) };
+    return { size, rows, cursor: nextCursor(from + ELEMENTS, size) };
   },
   set: async (client, key, cursor) => {
     const size = Number(await client.ask('SCARD', key));
@@ -103,7 +103,7 @@ const READERS: Readonly<Record<string, Reader>> = {
     const rows = entries.map(([id, fields]) => [textOf(id!), ...listOf(fields!).map(textOf)]);
     return { size, rows, cursor: rows.length < ELEMENTS ? '' : rows.at(-1)![0]! };
   },
-  'ReJSON-RL': documentPart,
+  'ReJSON-RL': documentRows,
   'MBbloom--': figuresBy('BF.INFO'),
   MBbloomCF: figuresBy('CF.INFO'),
   'CMSk-TYPE': figuresBy('CMS.INFO'),
@@ -112,8 +112,8 @@ const READERS: Readonly<Record<string, Reader>> = {
 };
 
 /** A row for each top-level member or element of a JSON document. For a large document only their types are read: a single one may be huge. */
-async function documentPart(client: RespClient, key: Buffer, cursor: string): Promise<Part> {
-  const from = placeOf(cursor);
+async function documentRows(client: RespClient, key: Buffer, cursor: string): Promise<ValueRows> {
+  const from = offsetOf(cursor);
   const isSmall = Number(await client.ask('JSON.DEBUG', 'MEMORY', key)) <= DOCUMENT_BYTES;
   const shown = async (path: Buffer): Promise<string> =>
     isSmall
@@ -132,7 +132,7 @@ async function documentPart(client: RespClient, key: Buffer, cursor: string): Pr
   const rows = await Promise.all(
     names.map(async (name) => [`${name}`, await shown(bytesOf(`[${JSON.stringify(name)}]`))]),
   );
-  return { size, rows, cursor: nextPlace(from + ELEMENTS, size) };
+  return { size, rows, cursor: nextCursor(from + ELEMENTS, size) };
 }
 
 /** Filters and sketches keep no elements that could be listed, so their figures are shown. */
@@ -143,18 +143,18 @@ function figuresBy(command: string): Reader {
   };
 }
 
-/** Runs `look` on a connection that has logged in, if there is a password, and has selected the table. */
+/** Runs `read` on a connection that has logged in, if there is a password, and has selected the table. */
 function inTable<T>(
   { host, respPort }: DataNode,
   { table, user, password }: DataAccess,
-  look: (client: RespClient) => Promise<T>,
+  read: (client: RespClient) => Promise<T>,
 ): Promise<T> {
   return RespClient.talk(host, respPort, async (client) => {
     // The owner of a numbered database is the default user; that of a named table has the table's name.
     const owner = /^\d+$/.test(table) ? 'default' : table;
     if (password !== '') await client.ask('AUTH', user === '' ? owner : user, password);
     if (table !== 'default') await client.ask('SELECT', table);
-    return look(client);
+    return read(client);
   });
 }
 
@@ -163,32 +163,32 @@ async function scan(
   command: string,
   key: Buffer,
   cursor: string,
-): Promise<[next: string, items: Answer]> {
+): Promise<[next: string, items: PlainReply]> {
   const [next, items] = listOf(await client.ask(command, key, cursor, 'COUNT', `${ELEMENTS}`));
   const text = textOf(next!);
   return [text === '0' ? '' : text, items!];
 }
 
-function placeOf(cursor: string): number {
+function offsetOf(cursor: string): number {
   if (!/^\d{1,15}$/.test(cursor)) throw new RespError('cursor: expected what the last page gave');
   return Number(cursor);
 }
 
-function nextPlace(place: number, size: number): string {
-  return place < size ? `${place}` : '';
+function nextCursor(offset: number, size: number): string {
+  return offset < size ? `${offset}` : '';
 }
 
-function listOf(answer: Answer): readonly Answer[] {
+function listOf(answer: PlainReply): readonly PlainReply[] {
   return Array.isArray(answer) ? answer : [];
 }
 
-function pairsOf(answer: Answer): readonly (readonly string[])[] {
+function pairsOf(answer: PlainReply): readonly (readonly string[])[] {
   const items = listOf(answer).map(textOf);
   return items.flatMap((item, at) => (at % 2 === 0 ? [[item, items[at + 1]!]] : []));
 }
 
 /** One character for each byte, here and in `bytesOf`. */
-function textOf(answer: Answer): string {
+function textOf(answer: PlainReply): string {
   return Buffer.isBuffer(answer) ? answer.toString('latin1') : String(answer ?? '');
 }
 

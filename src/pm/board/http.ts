@@ -38,7 +38,7 @@ const HEADERS = {
   'x-frame-options': 'DENY',
 };
 
-interface Answer {
+interface HttpResponse {
   readonly status: number;
   readonly type: string;
   readonly body: string | Buffer;
@@ -68,7 +68,7 @@ export class BoardHttp {
     return true;
   }
 
-  private async answer(request: IncomingMessage, path: string, query: string): Promise<Answer> {
+  private async answer(request: IncomingMessage, path: string, query: string): Promise<HttpResponse> {
     const refusal = this.sessions.refusal(request);
     if (refusal !== undefined) throw new HttpError(403, refusal);
     const isGet = request.method === 'GET' || request.method === 'HEAD';
@@ -85,13 +85,13 @@ export class BoardHttp {
     return json(await this.board.ask(name, await bodyOf(request), session));
   }
 
-  private logIn(head: IncomingMessage, request: { readonly clusterToken?: unknown }): Answer {
+  private logIn(head: IncomingMessage, request: { readonly clusterToken?: unknown }): HttpResponse {
     const cookie = this.sessions.logIn(head, String(request.clusterToken ?? ''));
     if (cookie === undefined) throw new HttpError(401, 'this is not the cluster token');
     return { ...json({}), headers: { 'set-cookie': cookie } };
   }
 
-  private file(name: string): Answer {
+  private file(name: string): HttpResponse {
     const type = Object.hasOwn(FILES, name) ? FILES[name] : undefined;
     if (type === undefined) throw new HttpError(404, 'there is no such file');
     let body = this.files.get(name);
@@ -102,7 +102,7 @@ export class BoardHttp {
     return { status: 200, type, body };
   }
 
-  private refusal(error: unknown): Answer {
+  private refusal(error: unknown): HttpResponse {
     if (error instanceof HttpError) return json({ error: error.message }, error.status);
     if (error instanceof PmError)
       return json({ error: error.message }, error.code === 'NOT_FOUND' ? 404 : 503);
@@ -111,11 +111,11 @@ export class BoardHttp {
   }
 }
 
-function json(body: object | Refusal, status = 200): Answer {
+function json(body: object | Refusal, status = 200): HttpResponse {
   return { status, type: 'application/json', body: JSON.stringify(body) };
 }
 
-function send(response: ServerResponse, { status, type, body, headers }: Answer): void {
+function send(response: ServerResponse, { status, type, body, headers }: HttpResponse): void {
   const length = Buffer.byteLength(body);
   response.writeHead(status, { ...HEADERS, 'content-type': type, 'content-length': length, ...headers });
   response.end(body);

@@ -8,7 +8,7 @@ import { DEFAULT_DECODER_LIMITS, ReplyDecoder } from '../../resp/decoder.js';
 import type { Reply } from '../../resp/reply.js';
 
 /** Bulk strings are Buffers; errors are thrown by `RespClient.ask`. */
-export type Answer = Buffer | string | number | null | readonly Answer[];
+export type PlainReply = Buffer | string | number | null | readonly PlainReply[];
 
 const TALK_MS_MAX = 5000;
 const REPLY_BYTES_MAX = 4 * 1024 * 1024;
@@ -20,7 +20,7 @@ export class RespError extends Error {}
 export class RespClient {
   private readonly decoder = new ReplyDecoder({ ...DEFAULT_DECODER_LIMITS, replyBytesMax: REPLY_BYTES_MAX });
   /** Requests that have no answer yet, oldest first. */
-  private readonly waiting: { resolve(answer: Answer): void; reject(why: Error): void }[] = [];
+  private readonly waiting: { resolve(answer: PlainReply): void; reject(why: Error): void }[] = [];
   private over: Error | undefined;
 
   private constructor(private readonly socket: Socket) {
@@ -46,7 +46,7 @@ export class RespClient {
   }
 
   /** Sends a command. Rejects with a RespError. Calls may be pipelined. */
-  ask(...words: readonly (string | Buffer)[]): Promise<Answer> {
+  ask(...words: readonly (string | Buffer)[]): Promise<PlainReply> {
     if (this.over !== undefined) return Promise.reject(this.over);
     const parts = words.flatMap((word) => {
       const bytes = Buffer.from(word as string);
@@ -65,7 +65,7 @@ export class RespClient {
       for (let reply = decoder.next(); reply !== undefined; reply = decoder.next()) {
         const waiting = this.waiting.shift();
         if (reply.kind === 'error') waiting?.reject(new RespError(reply.text));
-        else waiting?.resolve(answerOf(reply));
+        else waiting?.resolve(plainOf(reply));
       }
     } catch (error) {
       if (!(error instanceof FormatError)) throw error;
@@ -82,8 +82,8 @@ export class RespClient {
 }
 
 /** Nodes answer in RESP2 here. */
-function answerOf(reply: Reply): Answer {
-  if ('items' in reply) return reply.items.map(answerOf);
+function plainOf(reply: Reply): PlainReply {
+  if ('items' in reply) return reply.items.map(plainOf);
   if (reply.kind === 'bulk') return reply.bytes;
   if (reply.kind === 'integer') return Number(reply.value);
   return reply.kind === 'simple' ? reply.text : null;

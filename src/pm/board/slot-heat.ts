@@ -11,15 +11,15 @@ export const HEAT_STEPS = HOUR_MS / HEAT_STEP_MS;
 const ROWS_MAX = 128;
 const TABLES_MAX = 64;
 
-type TablePlace = Pick<TableInfo, 'tableId'> & { readonly groups: readonly { readonly groupId: number }[] };
+type TableGroups = Pick<TableInfo, 'tableId'> & { readonly groups: readonly { readonly groupId: number }[] };
 
 export class SlotHeat {
   private readonly rows = new Map<number, readonly Series[]>();
-  private tables: readonly TablePlace[] | undefined;
+  private tables: readonly TableGroups[] | undefined;
   private places = new Map<number, Series>();
 
   /** `tables` are the present tables. The rows are reassigned whenever it is another array object. */
-  add(nowMs: number, spanMs: number, slots: readonly SlotActivity[], tables: readonly TablePlace[]): void {
+  add(nowMs: number, spanMs: number, slots: readonly SlotActivity[], tables: readonly TableGroups[]): void {
     if (tables !== this.tables) this.follow(tables);
     const parts = partsOf(nowMs, spanMs, HEAT_STEP_MS);
     for (const { groupId, commands } of slots) {
@@ -33,7 +33,7 @@ export class SlotHeat {
     return this.rows.get(tableId) ?? [];
   }
 
-  private follow(tables: readonly TablePlace[]): void {
+  private follow(tables: readonly TableGroups[]): void {
     const before = this.places;
     const continued = new Set<Series>();
     this.tables = tables;

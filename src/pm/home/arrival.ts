@@ -19,7 +19,7 @@ export interface Found {
   readonly unchanged: StoreCompare;
 }
 
-export async function look(store: Store): Promise<Found> {
+export async function readHome(store: Store): Promise<Found> {
   const { records } = await store.list(METADATA_PREFIX);
   const revision = records.find(({ key }) => key === CLUSTER_KEY)?.revision ?? 0;
   return { state: decodeState(records), records, unchanged: { key: CLUSTER_KEY, revision } };
@@ -69,7 +69,7 @@ export async function reserve(store: Store, found: Found, clusterId: string, id:
 /** Copies the metadata into the store reserved for this move, and makes it live. Resumes an interrupted attempt; does nothing after a finished one. */
 export async function fill(store: Store, left: State): Promise<void> {
   const arrived = arrivedState(left);
-  const { state, records, unchanged } = await look(store);
+  const { state, records, unchanged } = await readHome(store);
   if (isSuccessor(state, arrived)) return;
   if (awaitedId(state, left) !== left.cluster.move?.id)
     throw new PmError('UNAVAILABLE', 'the new home does not wait for this metadata');

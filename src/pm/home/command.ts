@@ -52,7 +52,7 @@ export function moveIntoNodes(old: AdminClientOptions, dryRun: boolean): Promise
   };
   const nodes: Nodes = {
     check: async (all) => void (await Promise.all(all.map(check))),
-    tell: (node, topology) => beginManagerAt(peerPortOf(node), topology, security, env),
+    sendTopology: (node, topology) => beginManagerAt(peerPortOf(node), topology, security, env),
     arrive: (node, records) => using(managerOf(node), (client) => client.arrive(records)),
   };
   return using(old, async (client) => {

@@ -14,7 +14,7 @@ import type { LeaveRequest, PmHome, Records } from '../../rpc/move-client.js';
 import { newId } from '../catalog.js';
 import { type State, topologyOf } from '../model.js';
 import type { MetadataStore } from '../store.js';
-import { arrivedState, awaitedId, fill, isSuccessor, look, refuseTaken, reserve } from './arrival.js';
+import { arrivedState, awaitedId, fill, isSuccessor, readHome, refuseTaken, reserve } from './arrival.js';
 import { recordsOf, stateOf } from './home.js';
 
 export interface OldHome {
@@ -29,7 +29,7 @@ export interface Nodes {
   /** Rejects, before anything is changed, unless the two calls below can reach these nodes. */
   check(nodes: readonly NodeInfo[]): Promise<void>;
   /** Sends a node the topology that contains the manager's slot. Also rejects if the node has that topology already. */
-  tell(node: NodeInfo, topology: Topology): Promise<void>;
+  sendTopology(node: NodeInfo, topology: Topology): Promise<void>;
   arrive(node: NodeInfo, records: Records): Promise<void>;
 }
 
@@ -54,7 +54,7 @@ export async function moveToPm(old: OldHome, pm: NewPm, { env, dryRun }: MoveOpt
     stateOf(await old.leave({ toPm: { moveId, description, address }, dryRun: isDry }));
   const freshId = newId(env);
   const before = await leave(freshId, true);
-  const found = await look(store);
+  const found = await readHome(store);
   if (isSuccessor(found.state, before)) return { kind: 'there', state: found.state! };
   // Reuse the id of an earlier attempt: its Leave call may still be in flight.
   const id = awaitedId(found.state, before) ?? freshId;
@@ -97,7 +97,7 @@ async function fillSlot(nodes: Nodes, left: State, env: Env): Promise<void> {
   const records = recordsOf(left);
   const deadlineMs = env.monotonicMs() + ARRIVAL_MS;
   for (let attempt = 0; ; attempt++) {
-    await Promise.allSettled(voters.map((node) => nodes.tell(node, topology)));
+    await Promise.allSettled(voters.map((node) => nodes.sendTopology(node, topology)));
     const node = voters[attempt % voters.length]!;
     try {
       return await nodes.arrive(node, records);
