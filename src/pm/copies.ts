@@ -3,6 +3,7 @@
  *
  * A table can also be made while a node is down. Some members of its slots are then down, but never the majority of any slot.
  */
+import { invariant } from '../assert.js';
 import type { TableInfo } from '../cluster/topology.js';
 import { groupsOf, type NodeRecord, type State, takesCopies } from './model.js';
 import { placesOf, replicasByNode } from './plan.js';
@@ -42,6 +43,7 @@ export function homesFor(wanted: number, state: State, view: NodesAlive): Homes 
     if (placesOf(homes) >= copies) break;
     if (placesOf([...homes, node]) > placesOf(homes)) homes.push(node);
   }
+  invariant(placesOf(homes) >= copies, 'more copies than machines for them', { copies, homes: homes.length });
   return { nodes: homes, copies };
 }
 

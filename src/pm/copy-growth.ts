@@ -3,6 +3,7 @@
  * (copies.ts), and where a slot was recovered from a single copy (lost-majority.ts).
  */
 
+import { invariant } from '../assert.js';
 import { changingGroups } from '../cluster/changing-groups.js';
 import { desiredNodeIds } from '../cluster/group-members.js';
 import type { TableInfo } from '../cluster/topology.js';
@@ -62,7 +63,10 @@ function grown(state: State, table: TableInfo, copies: number, view: CopiesView)
   });
   const groups = table.groups.map((group) => {
     const set = sets[places.get(group) ?? -1];
-    return set === undefined ? group : withMembers(group, set);
+    if (set === undefined) return group;
+    const keepsAll = desiredNodeIds(group).every((nodeId) => set.includes(nodeId));
+    invariant(keepsAll, 'a slot loses a member while it gets more', { groupId: group.groupId, set });
+    return withMembers(group, set);
   });
   const fewest = groups.reduce((least, group) => Math.min(least, desiredNodeIds(group).length), copies);
   const { replicasWanted: _before, ...rest } = table;

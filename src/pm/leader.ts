@@ -4,8 +4,9 @@
  * While the store is unreachable no PM can be elected, and the last leader keeps serving nodes from memory. It sends them to another PM only when
  * that one is known to lead.
  */
+import { invariant } from '../assert.js';
 import type { Env, Timer } from '../env.js';
-import type { Campaign, MetadataStore, StoreCompare } from './store.js';
+import { type Campaign, LEADER_KEY, type MetadataStore, type StoreCompare } from './store.js';
 
 export interface LeadershipOptions {
   readonly store: MetadataStore;
@@ -31,6 +32,9 @@ export class Leadership {
     const { store, env, address } = options;
     this.campaign = store.campaign(address, {
       onElected: (fence) => {
+        // Revision 0 would ask for the key to be absent, and fence nothing.
+        invariant(fence.key === LEADER_KEY && fence.revision > 0, 'elected without a fence', { fence });
+        invariant(this.held === undefined, 'elected while leading', { held: this.held, fence });
         env.log.info('this PM leads', { address });
         this.held = fence;
         void this.begin(fence);

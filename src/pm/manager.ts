@@ -8,6 +8,7 @@
  * Only the leading PM's manager acts; the others keep a copy of the metadata and answer reads.
  */
 
+import { invariant } from '../assert.js';
 import { tableOfNumber } from '../cluster/databases.js';
 import { desiredNodeIds } from '../cluster/group-members.js';
 import type { NodeInfo, NodeReport, Topology } from '../cluster/topology.js';
@@ -195,9 +196,11 @@ export class Manager {
       await this.metadata.check();
       await this.rivals.refuseSecond(registration.pmAddresses ?? []);
     }
-    const { nodeId } = knownNode(await this.putNode(registration), registration)!;
-    this.options.env.log.info('node registered', { nodeId, name: registration.address.name });
-    return this.identity(nodeId);
+    const { name } = registration.address;
+    const node = knownNode(await this.putNode(registration), registration);
+    invariant(node !== undefined, 'a node is missing after its registration', { name });
+    this.options.env.log.info('node registered', { nodeId: node.nodeId, name });
+    return this.identity(node.nodeId);
   }
 
   /**
@@ -219,8 +222,14 @@ export class Manager {
   /** A session may begin only for a node that is known under this key. */
   openSession(session: NodeSession, clusterId: string, registrationKey: string): void {
     this.knownNode({ registrationKey, nodeId: session.nodeId, clusterId });
+    const { topology } = this;
+    const { epoch } = this.state().cluster;
+    invariant(topology?.epoch === epoch, 'the topology is not that of the state', {
+      epoch,
+      topologyEpoch: topology?.epoch,
+    });
     this.nodeRegistry.attach(session);
-    session.sendTopology(this.topologyNow!);
+    session.sendTopology(topology);
     this.bootstrap.sendNoticeTo(session);
     this.bootstrap.advance();
   }

@@ -203,6 +203,7 @@ export function stateWrites(state: State): readonly StoreWrite[] {
 /** The state after `change`, as decodeState would read it back. */
 export function applyChange(state: State, cluster: ClusterRecord, change: Change): State {
   const { putNode, removeNode, putTable, dropTableId } = change;
+  if (putTable) checkTable(state, putTable, dropTableId);
   const idOf = (node: { readonly nodeId: number }): number => node.nodeId;
   const nodes = putNode ? replaced(state.nodes, putNode, idOf) : state.nodes;
   const tables = putTable
@@ -216,6 +217,19 @@ export function applyChange(state: State, cluster: ClusterRecord, change: Change
     users: change.users ?? state.users,
     operations: change.operations ?? state.operations,
   };
+}
+
+/** Runs before the table is written: once it is in the store, every manager would read it. */
+function checkTable({ tables }: State, table: TableInfo, dropTableId: number | undefined): void {
+  const { tableId, name, slots, groups } = table;
+  invariant(dropTableId === undefined, 'one change puts a table and drops one', { tableId, dropTableId });
+  invariant(groups.length === slots, 'a table is to have another number of groups than of slots', {
+    name,
+    slots,
+    groups: groups.length,
+  });
+  const isOwnPair = tables.every((other) => (other.tableId === tableId) === (other.name === name));
+  invariant(isOwnPair, 'two tables are to share a name or an id', { tableId, name });
 }
 
 /** Slots were or are being split or merged, or keys lie by range: earlier versions would look for keys in the wrong slots. */

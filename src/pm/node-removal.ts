@@ -5,6 +5,7 @@
  * change of members. A group that has lost its majority could not follow: that is refused (quorum.ts).
  */
 
+import { invariant } from '../assert.js';
 import { desiredNodeIds } from '../cluster/group-members.js';
 import { isManagerTable } from '../cluster/manager-table.js';
 import type { GroupInfo, NodeInfo, TableInfo } from '../cluster/topology.js';
@@ -130,6 +131,9 @@ export function replacementIn(
     })),
     replicas: table.replicas,
   });
+  // Callers repeat until no table desires the node.
+  const isGone = members.every((set) => !set.includes(nodeId));
+  invariant(isGone, 'a replaced node is still desired', { nodeId, table: table.name });
   return { putTable: withSets(table, members) };
 }
 

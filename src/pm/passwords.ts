@@ -7,6 +7,7 @@
  * Table default can also get its password from PM's configuration. The hash of the one that was last applied is kept in the
  * cluster record: a restart with the same password doesn't undo what an operator has changed since.
  */
+import { invariant } from '../assert.js';
 import { databaseNumber } from '../cluster/databases.js';
 import type { TableInfo } from '../cluster/topology.js';
 import type { Log } from '../env.js';
@@ -68,7 +69,8 @@ export class Passwords {
     const { obeyedPasswordHash: applied } = cluster;
     if (table === undefined || (applied && (await this.hashing.verifyPassword(password, applied)))) return;
     const after = await this.hashesAfter(table, { password, dropOld: false });
-    await this.put(DEFAULT_TABLE_NAME, async () => after, { obeyedPasswordHash: after.passwordHash! });
+    invariant(after.passwordHash !== undefined, 'a password was set, and there is no hash');
+    await this.put(DEFAULT_TABLE_NAME, async () => after, { obeyedPasswordHash: after.passwordHash });
     if (after.passwordHash !== table.passwordHash)
       this.log.warn('table default has the password of the configuration from now on', {
         olderIsValid: after.olderPasswordHash !== undefined,

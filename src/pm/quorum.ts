@@ -4,6 +4,7 @@
  * PM only knows the desired members. The voters are in the group's log, and a group without a majority can't change them. So PM uses the
  * configuration that the leader reports, or else that of the copy with the highest applied index, or else the desired members.
  */
+import { invariant } from '../assert.js';
 import { desiredMembers, hasMember } from '../cluster/group-members.js';
 import type {
   DamagedMember,
@@ -142,7 +143,11 @@ function configurationOf(
 }
 
 function reportsOf({ groupId }: GroupInfo, view: CopiesView): readonly (readonly [number, ReplicaReport])[] {
-  return view.holdersOf(groupId).map((nodeId) => [nodeId, view.replicaOf(nodeId, groupId)!] as const);
+  return view.holdersOf(groupId).map((nodeId) => {
+    const report = view.replicaOf(nodeId, groupId);
+    invariant(report !== undefined, 'a holder of a group has reported no replica', { nodeId, groupId });
+    return [nodeId, report] as const;
+  });
 }
 
 function isGivenUp({ recovery }: GroupInfo, member: GroupMember): boolean {

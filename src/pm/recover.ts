@@ -4,6 +4,7 @@
  *
  * Every node that is known must answer, or be named in `--without`: one that doesn't may be the only one that knows the newest table.
  */
+import { invariant } from '../assert.js';
 import { latestAtEachAddress } from '../cluster/addresses.js';
 import type { NodeInfo, Topology } from '../cluster/topology.js';
 import { type Env, pause } from '../env.js';
@@ -184,9 +185,10 @@ export async function writeMetadata(store: MetadataStore, state: State): Promise
     );
   }
   const [cluster, ...rest] = stateWrites(state);
+  invariant(cluster?.key === CLUSTER_KEY, 'the record that makes the others count is not written last');
   for (const record of rest) await store.txn([], [record]);
   const revision = there.records.find(({ key }) => key === CLUSTER_KEY)?.revision ?? 0;
-  const result = await store.txn([{ key: CLUSTER_KEY, revision }], [cluster!]);
+  const result = await store.txn([{ key: CLUSTER_KEY, revision }], [cluster]);
   if (result.kind === 'conflict')
     throw new Error('a PM has just written metadata here: stop it, and try again');
 }

@@ -2,6 +2,7 @@
  * How nodes register. PM recognizes a node by its key, and an older copy of its data folder by its start number.
  */
 
+import { invariant } from '../assert.js';
 import { FIRST_LEVEL, SPLITS_LEVEL, USERS_LEVEL } from '../cluster/features.js';
 import { isManagerTable } from '../cluster/manager-table.js';
 import type { Boot, NodeInfo } from '../cluster/topology.js';
@@ -52,6 +53,8 @@ export function registered(state: State, registration: Registration): Change | u
   const node = knownNode(state, registration);
   if (node && isSameNode(node, registration) && hasBoot(node, registration.boot)) return undefined;
   const nodeId = node?.nodeId ?? state.cluster.nextNodeId;
+  const isGiven = [...state.nodes, ...state.removedNodes].some((other) => other.nodeId === nodeId);
+  invariant(node !== undefined || !isGiven, "a node's id is to be given twice", { nodeId });
   const boot = registration.boot ?? node?.boot;
   const registeredEpoch = state.cluster.epoch + 1;
   const { featureLevel = FIRST_LEVEL } = registration;

@@ -103,8 +103,10 @@ function evenOut(candidates: readonly Candidate[], drafts: readonly Draft[]): bo
     const way = shortestWay(exchanges, source);
     if (way === undefined) continue;
     for (const { draft, out, into } of way) {
+      const at = draft.members.indexOf(out);
+      invariant(at >= 0, 'a node gives up a copy that it has not', { nodeId: out.nodeId });
       leave(out, draft.members);
-      draft.members[draft.members.indexOf(out)] = into;
+      draft.members[at] = into;
       join(into, draft.members);
     }
     return true;

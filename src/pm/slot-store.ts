@@ -10,6 +10,7 @@
  *
  * A manager without a replica here never leads; it knows the address of the one that does.
  */
+import { invariant } from '../assert.js';
 import {
   decodeRow,
   keyOfRow,
@@ -59,6 +60,7 @@ export class SlotStore implements MetadataStore {
     private readonly slot: MetadataSlot,
     private readonly env: Env,
   ) {
+    invariant(slot.onChange === undefined, "two stores follow one manager's slot");
     this.watches = new WatchList(env);
     // Called when an entry was just applied or the leader has changed: nothing may be proposed in the middle of that.
     slot.onChange = () => {
@@ -158,6 +160,7 @@ export class SlotStore implements MetadataStore {
       const row = rows.get(name)!;
       const key = keyOfRow(name);
       gone.delete(key);
+      invariant(revisionOf(row) <= revision, 'a record is newer than its slot', { key, revision });
       if (revisionOf(row) !== this.map.get(key)?.revision)
         changes.push({ kind: 'put', record: { key, ...decodeRow(row) } });
     }

@@ -19,6 +19,7 @@ import {
   type Change,
   DEFAULT_TABLE_NAME,
   DROPPED_TABLES_MAX,
+  groupsOf,
   type State,
   tableNamed,
   takesCopies,
@@ -109,6 +110,8 @@ export function creationOn(
   // The first initial voter campaigns first.
   const rank = (nodeId: number): number => (!view.isAlive(nodeId) ? 2 : view.preferred.has(nodeId) ? 0 : 1);
   const firstGroupId = state.cluster.nextGroupId;
+  const isFresh = groupsOf(state).every(({ groupId }) => groupId < firstGroupId);
+  invariant(isFresh, "a group's id is to be given twice", { firstGroupId });
   const groups = sets.map((set, slot): GroupInfo => {
     const birthNodeIds = [...set].sort((one, other) => rank(one) - rank(other));
     return { groupId: firstGroupId + slot, birthNodeIds };
@@ -202,6 +205,7 @@ export function withMembers(group: GroupInfo, nodeIds: readonly number[]): Group
     groupId: group.groupId,
     nodeIds,
   });
+  invariant(nodeIds.length > 0, 'a slot is to have no member', { groupId: group.groupId });
   const before = new Map(desiredMembers(group).map((member) => [member.nodeId, member]));
   let next = group.nextIncarnation ?? 1;
   const members = nodeIds.map((nodeId): GroupMember => before.get(nodeId) ?? { nodeId, incarnation: next++ });

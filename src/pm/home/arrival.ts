@@ -74,6 +74,7 @@ export async function fill(store: Store, left: State): Promise<void> {
   if (awaitedId(state, left) !== left.cluster.move?.id)
     throw new PmError('UNAVAILABLE', 'the new home does not wait for this metadata');
   const [cluster, ...rest] = stateWrites(arrived);
+  invariant(cluster?.key === CLUSTER_KEY, 'the record that makes a home live is not written last');
   const there = new Map(records.map(({ key, value }) => [key, value]));
   for (const write of rest) {
     const isThere = write.kind === 'put' ? there.get(write.key) === write.value : !there.has(write.key);
@@ -83,7 +84,7 @@ export async function fill(store: Store, left: State): Promise<void> {
   // A store that was this cluster's home before still has the records of that time: delete those that are obsolete.
   for (const key of there.keys())
     if (key !== CLUSTER_KEY) await writeIf(store, unchanged, { kind: 'delete', key });
-  await writeIf(store, unchanged, cluster!);
+  await writeIf(store, unchanged, cluster);
 }
 
 async function writeIf(store: Store, unchanged: StoreCompare, write: StoreWrite): Promise<void> {

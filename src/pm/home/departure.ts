@@ -3,6 +3,7 @@
  *
  * The same change makes the manager's own table, or drops it. The old home sends that topology to no node: the new one does.
  */
+import { invariant } from '../../assert.js';
 import { FIRST_LEVEL, MANAGER_LEVEL } from '../../cluster/features.js';
 import { isManagerTable, MANAGER_COPIES, MANAGER_TABLE } from '../../cluster/manager-table.js';
 import { managerAddresses } from '../../rpc/manager-addresses.js';
@@ -57,6 +58,9 @@ export function departureToNodes(state: State, view: PlacementView): Change | un
   const creation = creationOn(state, table, nodes, view);
   const { groupId, birthNodeIds } = creation.putTable!.groups[0]!;
   const addresses = managerAddresses(birthNodeIds.map((id) => nodes.find(({ nodeId }) => nodeId === id)!));
+  invariant(addresses.length === birthNodeIds.length, "a voter of the manager's slot carries no manager", {
+    birthNodeIds,
+  });
   const move = { kind: 'left', id: slotMoveId(groupId), to: 'the nodes', addresses } as const;
   return { ...creation, cluster: { ...creation.cluster, move } };
 }
