@@ -17,8 +17,8 @@ import { writeJson } from '../node/world/json-files.js';
 import { newId } from '../pm/catalog.js';
 import { wantedCopies, withCopies } from '../pm/copies.js';
 import { EmbeddedStore } from '../pm/embedded-store.js';
+import { recovered } from '../pm/founding.js';
 import { writeMetadata } from '../pm/recover.js';
-import { recovered } from '../pm/recovery.js';
 import { encodeMark } from '../slot/checkpoint/state-switch.js';
 import {
   encodeDescriptor,

@@ -1,6 +1,6 @@
 /**
  * Gives slots the copies that they lack as soon as there are machines for them. Copies are lacking where a table was made with too few machines
- * (copies.ts), and where a slot was recovered from a single copy (lost-majority.ts).
+ * (copies.ts), and where a slot was recovered from a single copy (slot-recovery.ts).
  */
 
 import { invariant } from '../assert.js';

@@ -11,7 +11,7 @@ import { ClassicLevel } from 'classic-level';
 import { invariant } from '../assert.js';
 import type { Env } from '../env.js';
 import { syncFolder } from '../sync-folder.js';
-import { RevisionedMap } from './revisioned-map.js';
+import { RevisionedMap, WatchList } from './revisioned-map.js';
 import {
   type Campaign,
   type CampaignHandlers,
@@ -27,7 +27,6 @@ import {
   type Watch,
   type WatchHandlers,
 } from './store.js';
-import { WatchList } from './watch-list.js';
 
 const REVISION_KEY = '!revision';
 const RECORD_PREFIX = '=';

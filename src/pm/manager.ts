@@ -18,12 +18,11 @@ import { Balancer, preferredNodeIds } from './balancer.js';
 import { Bootstrap } from './bootstrap.js';
 import { Catalog, type CatalogOptions } from './catalog.js';
 import { copyGrowth } from './copy-growth.js';
-import { databaseOf } from './databases.js';
 import { PmError } from './errors.js';
 import { Home } from './home/home.js';
 import { markText } from './home/mark.js';
 import { MissingNodes } from './missing-nodes.js';
-import { type ClusterRecord, type NodeRecord, type State, topologyOf } from './model.js';
+import { type ClusterRecord, type NodeRecord, type State, slotNamed, topologyOf } from './model.js';
 import { Mover } from './moves/mover.js';
 import { Operations } from './moves/operations.js';
 import { NewestMetadata } from './newest-metadata.js';
@@ -36,13 +35,13 @@ import { renewals } from './renewals.js';
 import { Repairs } from './repairs.js';
 import { endingCertificates, type Risk, risksOf } from './risks.js';
 import { Rivals } from './rivals.js';
-import { slotNamed } from './slot-named.js';
 import { SlotRecovery } from './slot-recovery.js';
 import { Growth, type GrowthLimits } from './slots/growth.js';
 import { SlotChanges } from './slots/slot-changes.js';
 import type { MetadataStore, StoreCompare } from './store.js';
 import {
   creationOf,
+  databaseOf,
   dropOf,
   type PlacementView,
   refuseExisting,

@@ -8,7 +8,6 @@
  *   - A table's records hold its groups, with initial voters and desired members; they are written before any node gets them.
  *   - The initial voters never change. A group's incarnations are numbered in the transaction that first desires them.
  */
-
 import { invariant } from '../assert.js';
 import { databaseNumber } from '../cluster/databases.js';
 import { FEATURE_LEVEL, FIRST_LEVEL } from '../cluster/features.js';
@@ -21,6 +20,7 @@ import {
   type UserInfo,
 } from '../cluster/topology.js';
 import { minOf, pushAll } from '../lists.js';
+import { PmError } from './errors.js';
 import type { MoveMark } from './home/mark.js';
 import type { Operation } from './moves/operation.js';
 import type { StoreRecord, StoreWrite } from './store.js';
@@ -304,4 +304,13 @@ function withoutPassword({
   ...table
 }: TableInfo): TableInfo {
   return table;
+}
+
+/** The group behind a table's name and a slot's number, as an operator types them. */
+export function slotNamed(state: State, tableName: string, slot: number): GroupInfo {
+  const table = tableNamed(state, tableName);
+  if (table === undefined) throw new PmError('NOT_FOUND', `there is no table ${JSON.stringify(tableName)}`);
+  const group = table.groups[slot];
+  if (group !== undefined) return group;
+  throw new PmError('INVALID_ARGUMENT', `slot: ${slot} is not one of 0 to ${table.slots - 1}`);
 }

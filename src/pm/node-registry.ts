@@ -17,8 +17,7 @@ import type {
 } from '../cluster/topology.js';
 import { type Env, pause } from '../env.js';
 import { maxOf } from '../lists.js';
-import { LastingLoads } from './lasting-loads.js';
-import { SlotLoads } from './slot-loads.js';
+import { LastingLoads, SlotLoads } from './slot-loads.js';
 import { BusySlots } from './slots/busy-slots.js';
 
 export const ALIVE_MS = 5000;

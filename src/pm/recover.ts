@@ -18,9 +18,9 @@ import { beginManagerAt, topologyAt } from '../rpc/topology-service.js';
 import { systemEnv } from '../system-env.js';
 import { newId } from './catalog.js';
 import type { PmConfig } from './config.js';
+import { newestOf, recovered, withNewManager, withoutManager } from './founding.js';
 import { CLUSTER_KEY, decodeState, METADATA_PREFIX, type State, stateWrites } from './model.js';
 import { openStore } from './open-store.js';
-import { newestOf, recovered, withNewManager, withoutManager } from './recovery.js';
 import type { MetadataStore } from './store.js';
 
 export interface RecoverRequest {

@@ -24,7 +24,7 @@ export interface Registration {
 }
 
 /**
- * The record of the node that registers; undefined for a new one. Throws when it can't be that node. Recovered metadata (recovery.ts) has no keys:
+ * The record of the node that registers; undefined for a new one. Throws when it can't be that node. Recovered metadata (founding.ts) has no keys:
  * there a node is recognized by its id, and its first registration supplies the key.
  */
 export function knownNode(state: State, from: Omit<Registration, 'address'>): NodeRecord | undefined {

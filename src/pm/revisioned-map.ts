@@ -1,7 +1,18 @@
 /**
- * The store's semantics in memory: records, compares, changes to deliver. No I/O. The embedded store adds a disk to it.
+ * The part of a store that lives in memory: records with revisions, and the watches over them. No I/O: the embedded store adds a disk to it, the
+ * store in the nodes a slot.
  */
-import type { StoreChange, StoreCompare, StoreRecord, StoreView, StoreWrite } from './store.js';
+
+import type { Env } from '../env.js';
+import type {
+  StoreChange,
+  StoreCompare,
+  StoreRecord,
+  StoreView,
+  StoreWrite,
+  Watch,
+  WatchHandlers,
+} from './store.js';
 
 export class RevisionedMap {
   private readonly records = new Map<string, StoreRecord>();
@@ -48,6 +59,60 @@ export class RevisionedMap {
   }
 }
 
-export function changedKey(change: StoreChange): string {
+function changedKey(change: StoreChange): string {
   return change.kind === 'put' ? change.record.key : change.key;
+}
+
+interface Watcher {
+  readonly prefix: string;
+  readonly handlers: WatchHandlers;
+  open: boolean;
+}
+
+/**
+ * Watches over a store in this process: each gets a snapshot first, and then every change under its prefix.
+ * Deliveries are deferred in one order, so that a handler never runs inside the call that caused it.
+ */
+export class WatchList {
+  private readonly watchers = new Set<Watcher>();
+
+  constructor(private readonly env: Env) {}
+
+  add(prefix: string, view: StoreView, handlers: WatchHandlers): Watch {
+    const watcher: Watcher = { prefix, handlers, open: true };
+    this.watchers.add(watcher);
+    this.deliver(watcher, () => handlers.onSnapshot(view));
+    return {
+      close: () => {
+        watcher.open = false;
+        this.watchers.delete(watcher);
+      },
+    };
+  }
+
+  publish(changes: readonly StoreChange[]): void {
+    for (const watcher of this.watchers) {
+      const seen = changes.filter((change) => changedKey(change).startsWith(watcher.prefix));
+      if (seen.length > 0) this.deliver(watcher, () => watcher.handlers.onChanges(seen));
+    }
+  }
+
+  /** Sends every watcher a new snapshot: changes may have been missed. */
+  restart(viewOf: (prefix: string) => StoreView): void {
+    for (const watcher of this.watchers) {
+      const view = viewOf(watcher.prefix);
+      this.deliver(watcher, () => watcher.handlers.onSnapshot(view));
+    }
+  }
+
+  clear(): void {
+    for (const watcher of this.watchers) watcher.open = false;
+    this.watchers.clear();
+  }
+
+  private deliver(watcher: Watcher, run: () => void): void {
+    this.env.defer(() => {
+      if (watcher.open) run();
+    });
+  }
 }

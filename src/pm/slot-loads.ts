@@ -1,7 +1,8 @@
 /**
- * Each slot's commands a second, as an exponential moving average over some minutes: a short burst should move no data. Pure.
+ * Each slot's commands a second, from the nodes' reports, in two forms that both ignore short bursts: an average and a sustained minimum. Pure.
  */
 import type { Activity } from '../cluster/activity.js';
+import { minOf } from '../lists.js';
 
 /** Time constant of the average: commands that were reported this long ago count about a third. */
 const MEMORY_MS = 300_000;
@@ -15,6 +16,7 @@ interface Load {
   atMs: number;
 }
 
+/** An exponential moving average over some minutes: a short burst should move no data. */
 export class SlotLoads {
   private readonly loads = new Map<number, Load>();
   private sweptMs = 0;
@@ -55,4 +57,46 @@ export class SlotLoads {
 
 function faded({ sum, atMs }: Load, nowMs: number): number {
   return sum * Math.exp((atMs - nowMs) / MEMORY_MS);
+}
+
+const SPAN_MS = 60_000;
+/** Consecutive spans in which a load must be seen. */
+const SPANS = 5;
+
+/** The lowest rate in any of the last few spans of time: a short burst says nothing about the next minutes. */
+export class LastingLoads {
+  /** Commands of each slot in each span, newest first. The newest span is still running. */
+  private spans: readonly Map<number, number>[];
+  private beganMs = 0;
+
+  constructor(
+    private readonly spanMs = SPAN_MS,
+    private readonly count = SPANS,
+  ) {
+    this.spans = emptySpans(1 + count);
+  }
+
+  heard(nowMs: number, { slots }: Pick<Activity, 'slots'>): void {
+    this.turnTo(nowMs);
+    const newest = this.spans[0]!;
+    for (const { groupId, commands } of slots) newest.set(groupId, (newest.get(groupId) ?? 0) + commands);
+  }
+
+  /** The slot's lowest rate in the completed spans, in commands a second. */
+  of(groupId: number, nowMs: number): number {
+    this.turnTo(nowMs);
+    const least = minOf(this.spans.slice(1).map((span) => span.get(groupId) ?? 0));
+    return (least * 1000) / this.spanMs;
+  }
+
+  private turnTo(nowMs: number): void {
+    const over = Math.floor((nowMs - this.beganMs) / this.spanMs);
+    if (over === 0) return;
+    this.beganMs += over * this.spanMs;
+    this.spans = [...emptySpans(Math.min(over, 1 + this.count)), ...this.spans].slice(0, 1 + this.count);
+  }
+}
+
+function emptySpans(length: number): readonly Map<number, number>[] {
+  return Array.from({ length }, () => new Map());
 }

@@ -22,7 +22,7 @@ import {
   revisionOf,
 } from '../cluster/metadata-slot.js';
 import { type Env, pause, type Timer } from '../env.js';
-import { RevisionedMap } from './revisioned-map.js';
+import { RevisionedMap, WatchList } from './revisioned-map.js';
 import {
   type Campaign,
   type CampaignHandlers,
@@ -38,7 +38,6 @@ import {
   type Watch,
   type WatchHandlers,
 } from './store.js';
-import { WatchList } from './watch-list.js';
 
 /** Polling interval for what raises no event: that another node leads, and that an attempt to be elected failed. */
 const POLL_MS = 250;

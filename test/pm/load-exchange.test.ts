@@ -2,9 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { LastingLoads } from '../../src/pm/lasting-loads.js';
 import { type LoadedLeadership, loadExchange } from '../../src/pm/load-exchange.js';
-import { SlotLoads } from '../../src/pm/slot-loads.js';
+import { LastingLoads, SlotLoads } from '../../src/pm/slot-loads.js';
 
 const NODES = [1, 2, 3, 4];
 

@@ -7,9 +7,9 @@ import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { GroupMember, ReplicaReport } from '../../src/cluster/topology.js';
 import { PmError } from '../../src/pm/errors.js';
-import { recoveryOf } from '../../src/pm/lost-majority.js';
 import { firstCluster, type State } from '../../src/pm/model.js';
 import type { CopiesView } from '../../src/pm/quorum.js';
+import { recoveryOf } from '../../src/pm/slot-recovery.js';
 
 const GROUP = 7;
 

@@ -4,7 +4,7 @@
  * the real ones.
  */
 import type { Env, Timer } from '../../src/env.js';
-import { RevisionedMap } from '../../src/pm/revisioned-map.js';
+import { RevisionedMap, WatchList } from '../../src/pm/revisioned-map.js';
 import {
   type Campaign,
   type CampaignHandlers,
@@ -20,7 +20,6 @@ import {
   type Watch,
   type WatchHandlers,
 } from '../../src/pm/store.js';
-import { WatchList } from '../../src/pm/watch-list.js';
 
 export interface SimMetadataOptions {
   /** One way, at most; drawn anew for each message. */

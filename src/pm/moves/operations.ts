@@ -12,13 +12,20 @@ import { HASH_SLOTS } from '../../slot/model/hash.js';
 import type { Catalog } from '../catalog.js';
 import { PmError } from '../errors.js';
 import { fewerManagerCopies } from '../manager-copies.js';
-import { applyChange, type Change, groupsOf, type NodeRecord, type State, tableNamed } from '../model.js';
+import {
+  applyChange,
+  type Change,
+  groupsOf,
+  type NodeRecord,
+  type State,
+  slotNamed,
+  tableNamed,
+} from '../model.js';
 import type { NewestMetadata } from '../newest-metadata.js';
 import type { NodeChanges } from '../node-changes.js';
 import { countsOn, type NodesView } from '../node-removal.js';
 import { isOnMachineOf } from '../plan.js';
 import { refuseWithoutMajority } from '../quorum.js';
-import { slotNamed } from '../slot-named.js';
 import { asChosen, type CutPlace, cutOf } from '../slots/cuts.js';
 import { mergeOf } from '../slots/merges.js';
 import { refuseOlderNodes, slotsLeft } from '../slots/slots-left.js';

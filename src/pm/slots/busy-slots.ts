@@ -5,8 +5,7 @@
  * A slot is split only if it had a large share for half a minute, and merged only if it had a small one for minutes (slot-loads.ts).
  */
 import type { Activity, PossibleCut } from '../../cluster/activity.js';
-import { LastingLoads } from '../lasting-loads.js';
-import { SlotLoads } from '../slot-loads.js';
+import { LastingLoads, SlotLoads } from '../slot-loads.js';
 
 const SPAN_MS = 10_000;
 const SPANS = 3;

@@ -11,8 +11,7 @@ import { HASH_SLOTS } from '../../slot/model/hash.js';
 import { hashRangeOf, intervalOf, isByRange, withNewSlot } from '../../slot/model/layout.js';
 import { CUT_BYTES_MAX, compared, isBefore, isWithin, shown, textOf } from '../../slot/model/position.js';
 import { PmError } from '../errors.js';
-import { type Change, type State, tableNamed } from '../model.js';
-import { slotNamed } from '../slot-named.js';
+import { type Change, type State, slotNamed, tableNamed } from '../model.js';
 
 /** The most splits of one table at a time: during each, clients of the slot wait for a moment. */
 export const CUTS_AT_ONCE = 4;

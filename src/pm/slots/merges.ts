@@ -12,9 +12,8 @@ import type { GroupInfo, Merge, TableInfo } from '../../cluster/topology.js';
 import { intervalOf, intervalOfGroup, slotAfter, withoutSource } from '../../slot/model/layout.js';
 import { compared, joined, textOf } from '../../slot/model/position.js';
 import { PmError } from '../errors.js';
-import { type Change, type State, tableNamed } from '../model.js';
+import { type Change, type State, slotNamed, tableNamed } from '../model.js';
 import type { NodesView } from '../node-removal.js';
-import { slotNamed } from '../slot-named.js';
 import { withMembers } from '../tables.js';
 import { asChosen, type LeadersView, sizeOf } from './cuts.js';
 

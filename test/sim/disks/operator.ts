@@ -4,7 +4,7 @@
  */
 import { findingsOf, wordFor } from '../../../src/cli/findings.js';
 import { PmError } from '../../../src/pm/errors.js';
-import type { Recovered } from '../../../src/pm/lost-majority.js';
+import type { Recovered } from '../../../src/pm/slot-recovery.js';
 import { nodeViews, slotViews } from '../../../src/pm/views.js';
 import type { DiskWorld, Machine } from './world.js';
 
