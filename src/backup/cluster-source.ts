@@ -4,7 +4,7 @@
 import { status } from '@grpc/grpc-js';
 import type { GroupInfo, NodeInfo, Topology } from '../cluster/topology.js';
 import { type Env, pause } from '../env.js';
-import { newestOf } from '../pm/founding.js';
+import { newestOf } from '../pm/home/founding.js';
 import { NotReadable, RemoteSlots } from '../rpc/backup-service.js';
 import { hostPort, type Security } from '../rpc/credentials.js';
 import { callFailure } from '../rpc/grpc-client.js';

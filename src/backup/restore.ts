@@ -15,10 +15,10 @@ import { descriptorOf } from '../node/replicas/births.js';
 import { IDENTITY_FILE, identityRow, TOPOLOGY_FILE } from '../node/world/data-folder.js';
 import { writeJson } from '../node/world/json-files.js';
 import { newId } from '../pm/catalog.js';
-import { wantedCopies, withCopies } from '../pm/copies.js';
-import { EmbeddedStore } from '../pm/embedded-store.js';
-import { recovered } from '../pm/founding.js';
-import { writeMetadata } from '../pm/recover.js';
+import { wantedCopies, withCopies } from '../pm/copies/count.js';
+import { recovered } from '../pm/home/founding.js';
+import { writeMetadata } from '../pm/home/recover.js';
+import { EmbeddedStore } from '../pm/stores/embedded.js';
 import { encodeMark } from '../slot/checkpoint/state-switch.js';
 import {
   encodeDescriptor,

@@ -3,7 +3,7 @@
  */
 import type { Command } from 'commander';
 import { pause, silentLog } from '../env.js';
-import { type Meant, nodeNamed } from '../pm/node-names.js';
+import { type Meant, nodeNamed } from '../pm/nodes/names.js';
 import type { AdminClient } from '../rpc/admin-client.js';
 import type { AdminNode } from '../rpc/admin-wire.js';
 import { systemEnv } from '../system-env.js';

@@ -5,7 +5,7 @@ import type { Command } from 'commander';
 import { addConfigOptions, collect, loadConfig } from '../config.js';
 import { silentLog } from '../env.js';
 import { type PmConfig, pmConfigSchema } from '../pm/config.js';
-import type { RecoverRequest } from '../pm/recover.js';
+import type { RecoverRequest } from '../pm/home/recover.js';
 import { securityOf } from '../rpc/credentials.js';
 import { systemEnv } from '../system-env.js';
 
@@ -17,7 +17,7 @@ interface RecoverOptions extends Readonly<Record<string, unknown>> {
 }
 
 async function recoverInNodes(config: PmConfig, desired: RecoverRequest): Promise<void> {
-  const pm = await import('../pm/recover.js');
+  const pm = await import('../pm/home/recover.js');
   const { node, topology } = await pm.recoverInNodes(desired, securityOf(config), systemEnv(silentLog));
   process.stdout.write(
     `cluster ${topology.clusterId}: ${node.name} begins the placement manager anew, with ${topology.nodes.length} nodes\n`,
@@ -42,7 +42,7 @@ export function registerRecover(pm: Command): void {
     async ({ fromNodes, without = [], inNodes = false, ...flags }: RecoverOptions) => {
       const config = loadConfig(pmConfigSchema, { file: flags.config, flags, env: process.env });
       if (inNodes) return recoverInNodes(config, { fromNodes, without });
-      const { recover } = await import('../pm/recover.js');
+      const { recover } = await import('../pm/home/recover.js');
       const { cluster, nodes, tables } = await recover(config, { fromNodes, without });
       process.stdout.write(
         `cluster ${cluster.clusterId}: metadata of ${nodes.length} nodes and ${tables.length} tables founded anew; start PM now\n`,

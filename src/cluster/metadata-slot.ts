@@ -1,6 +1,6 @@
 /**
  * The manager's metadata in a slot: its transactions, which are steps in the slot's log (slot/model/steps.ts), what a record is among the slot's rows,
- * and how the store (pm/slot-store.ts) reaches the replica on its own node.
+ * and how the store (pm/stores/slot.ts) reaches the replica on its own node.
  *
  *   a transaction's reply   the revision after it; REFUSED: a compare did not hold, and nothing was done
  *   row of a record         `metadata/` key: varint revision | value
@@ -22,7 +22,7 @@ export type MetadataWrite =
   | { readonly kind: 'delete'; readonly key: string };
 
 export interface MetadataTxn {
-  /** The least revision that the transaction gets: the manager's wall clock in milliseconds, or more (pm/slot-store.ts). */
+  /** The least revision that the transaction gets: the manager's wall clock in milliseconds, or more (pm/stores/slot.ts). */
   readonly atMs: number;
   readonly compares: readonly MetadataCompare[];
   readonly writes: readonly MetadataWrite[];

@@ -18,7 +18,7 @@ import { grouped } from '../grouped.js';
 import { placeLeaders } from './balance.js';
 import { type LoadedLeadership, loadExchange } from './load-exchange.js';
 import type { State } from './model.js';
-import type { LeaderView, NodeRegistry } from './node-registry.js';
+import type { LeaderView, NodeRegistry } from './nodes/registry.js';
 
 const SETTLED_MS = 10_000;
 /** An order counts as carried out for this long. */

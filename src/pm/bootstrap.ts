@@ -7,10 +7,10 @@
  */
 import { isManagerTable } from '../cluster/manager-table.js';
 import type { Env } from '../env.js';
-import { lacksManagerCopies } from './manager-copies.js';
+import { lacksManagerCopies } from './copies/manager-slot.js';
+import type { Risk } from './copies/risks.js';
 import { DEFAULT_TABLE_NAME, type State, tableNamed } from './model.js';
-import type { NodeRegistry, NodeSession } from './node-registry.js';
-import type { Risk } from './risks.js';
+import type { NodeRegistry, NodeSession } from './nodes/registry.js';
 import type { TableDefaults } from './tables.js';
 import type { NewTable } from './validate.js';
 

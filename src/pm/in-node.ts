@@ -1,5 +1,5 @@
 /**
- * The manager that a node carries: the server of a PM process (server.ts) on the node's own slot (slot-store.ts).
+ * The manager that a node carries: the server of a PM process (server.ts) on the node's own slot (stores/slot.ts).
  *
  * Each node of such a cluster has one. It is the leading PM while its node leads the manager's slot. Otherwise it forwards calls to the leading one,
  * and redirects nodes' sessions there.
@@ -12,9 +12,9 @@ import { ownManagerAddress } from '../rpc/manager-addresses.js';
 import type { ShownCertificate } from '../rpc/tls-beside.js';
 import { tellPmAddress } from '../rpc/topology-service.js';
 import { newId } from './catalog.js';
-import { foundingState } from './founding.js';
+import { foundingState } from './home/founding.js';
 import { type Pm, type ServerSettings, startPmServer } from './server.js';
-import { SlotStore } from './slot-store.js';
+import { SlotStore } from './stores/slot.js';
 
 /** The settings that come from the node's configuration. */
 export interface CarrierSettings

@@ -7,7 +7,7 @@
 import type { GroupLeadership } from './balance.js';
 
 export interface LoadedLeadership extends GroupLeadership {
-  /** Sustained commands a second (slot-loads.ts). Bursts don't count: they are over before the slot has a new leader. */
+  /** Sustained commands a second (nodes/loads.ts). Bursts don't count: they are over before the slot has a new leader. */
   readonly load: number;
 }
 

@@ -17,25 +17,25 @@ import type { AdminCluster } from '../rpc/admin-wire.js';
 import { Balancer, preferredNodeIds } from './balancer.js';
 import { Bootstrap } from './bootstrap.js';
 import { Catalog, type CatalogOptions } from './catalog.js';
-import { copyGrowth } from './copy-growth.js';
+import { copyGrowth } from './copies/growth.js';
+import { SlotRecovery } from './copies/recovery.js';
+import { renewals } from './copies/renewals.js';
+import { Repairs } from './copies/repairs.js';
+import { endingCertificates, type Risk, risksOf } from './copies/risks.js';
 import { PmError } from './errors.js';
 import { Home } from './home/home.js';
 import { markText } from './home/mark.js';
-import { MissingNodes } from './missing-nodes.js';
 import { type ClusterRecord, type NodeRecord, type State, slotNamed, topologyOf } from './model.js';
 import { Mover } from './moves/mover.js';
 import { Operations } from './moves/operations.js';
 import { NewestMetadata } from './newest-metadata.js';
-import { NodeChanges } from './node-changes.js';
-import { NodeRegistry, type NodeSession } from './node-registry.js';
+import { NodeChanges } from './nodes/changes.js';
+import { MissingNodes } from './nodes/missing.js';
+import { hasBoot, isSameNode, knownNode, type Registration, registered } from './nodes/registration.js';
+import { NodeRegistry, type NodeSession } from './nodes/registry.js';
+import { Rivals } from './nodes/rivals.js';
 import { type PasswordHashing, Passwords } from './passwords.js';
 import { Planning } from './planning.js';
-import { hasBoot, isSameNode, knownNode, type Registration, registered } from './registration.js';
-import { renewals } from './renewals.js';
-import { Repairs } from './repairs.js';
-import { endingCertificates, type Risk, risksOf } from './risks.js';
-import { Rivals } from './rivals.js';
-import { SlotRecovery } from './slot-recovery.js';
 import { Growth, type GrowthLimits } from './slots/growth.js';
 import { SlotChanges } from './slots/slot-changes.js';
 import type { MetadataStore, StoreCompare } from './store.js';
@@ -249,7 +249,7 @@ export class Manager {
 
   /**
    * Sets the desired number of replicas of each slot: `replicas`, or as many as there are machines for until others join
-   * (copies.ts). The slots' leaders carry it out. Asking for the same again changes nothing.
+   * (copies/count.ts). The slots' leaders carry it out. Asking for the same again changes nothing.
    */
   async setReplicas(name: string, replicas: number): Promise<State> {
     checkReplicas(replicas);

@@ -8,7 +8,7 @@
 import { type Env, pause } from '../env.js';
 import type { Catalog } from './catalog.js';
 import { PmError } from './errors.js';
-import type { NodeRegistry } from './node-registry.js';
+import type { NodeRegistry } from './nodes/registry.js';
 import type { StoreCompare } from './store.js';
 
 const HEARD_MS = 5000;

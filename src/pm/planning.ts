@@ -1,8 +1,8 @@
 /**
  * Changes that the leading PM makes by itself, in one loop: each planner in its turn names the next change that it wants, which is then committed.
  *
- * The planners, in their order: renewals.ts (damaged members), repairs.ts (replicas of lost nodes), slots/slot-changes.ts (splits and merges that
- * are under way), copy-growth.ts (missing copies), slots/growth.ts (which slots to split or merge), moves/mover.ts (what operators have asked for).
+ * The planners, in their order: copies/renewals.ts (damaged members), copies/repairs.ts (replicas of lost nodes), slots/slot-changes.ts (splits and merges that
+ * are under way), copies/growth.ts (missing copies), slots/growth.ts (which slots to split or merge), moves/mover.ts (what operators have asked for).
  *
  * A planner decides on the state and on what the nodes report, and is asked again inside the commit, on the newest state. So a PM that dies leaves
  * nothing half done: the next one plans from the present state. Each planner gets one change per round, so that none holds up the others.

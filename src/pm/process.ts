@@ -14,8 +14,8 @@ import { followSecretFiles } from '../rpc/secret-files.js';
 import { tellPmAddress } from '../rpc/topology-service.js';
 import { systemEnv } from '../system-env.js';
 import type { PmConfig } from './config.js';
-import { openStore } from './open-store.js';
 import { type Pm, startPmServer } from './server.js';
+import { openStore } from './stores/open.js';
 
 /** Resolves when the ports are open. */
 export async function startPm(config: PmConfig, notes: readonly string[] = []): Promise<Pm> {

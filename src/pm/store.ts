@@ -1,6 +1,6 @@
 /**
  * Where PM keeps what must not be lost: a small revisioned map, after etcd's model. The fifth seam: etcd for real, one database for a laptop
- * (embedded-store.ts), a shared map in the simulator. One contract test covers them all.
+ * (stores/embedded.ts), a shared map in the simulator. One contract test covers them all.
  *
  * Guarantees that PM relies on:
  *   - The revision grows with every committed transaction; a record bears the revision of its last change.

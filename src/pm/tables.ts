@@ -12,7 +12,9 @@ import {
   type TableInfo,
 } from '../cluster/topology.js';
 import type { GroupLeadership } from './balance.js';
-import { copiesFor, homesFor, wantedCopies, withCopies } from './copies.js';
+import { copiesFor, homesFor, wantedCopies, withCopies } from './copies/count.js';
+import { type CopiesView, refuseWithoutMajority } from './copies/quorum.js';
+import { planResize } from './copies/resize.js';
 import { PmError } from './errors.js';
 import {
   type Change,
@@ -24,8 +26,6 @@ import {
   takesCopies,
 } from './model.js';
 import { placesOf, planPlacement, replicasByNode } from './plan.js';
-import { type CopiesView, refuseWithoutMajority } from './quorum.js';
-import { planResize } from './resize.js';
 import { refuseOlderNodes } from './slots/slots-left.js';
 import { type NewTable, refuseManagerTable } from './validate.js';
 

@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import type { Registry } from 'prom-client';
 import { parse } from 'yaml';
 import { nodeMetrics } from '../../src/node/ops/metrics.js';
-import { healthOf } from '../../src/pm/health.js';
+import { healthOf } from '../../src/pm/services/health.js';
 import { packageRoot } from '../../src/rpc/package-root.js';
 
 const FOLDER = join(packageRoot(), 'deploy', 'grafana');

@@ -12,7 +12,7 @@ import { kebab } from '../../src/config.js';
 import { nodeMetrics } from '../../src/node/ops/metrics.js';
 import { nodeConfigSchema } from '../../src/node/world/config.js';
 import { pmConfigSchema } from '../../src/pm/config.js';
-import { healthOf } from '../../src/pm/health.js';
+import { healthOf } from '../../src/pm/services/health.js';
 import { packageRoot } from '../../src/rpc/package-root.js';
 
 const BEGIN = '<!-- reference: begin -->\n';

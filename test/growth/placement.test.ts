@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { placeLeaders } from '../../src/pm/balance.js';
+import { planResize } from '../../src/pm/copies/resize.js';
 import { planPlacement } from '../../src/pm/plan.js';
-import { planResize } from '../../src/pm/resize.js';
-import { clusterView } from '../../src/pm/views.js';
+import { clusterView } from '../../src/pm/services/views.js';
 import { World, type WorldNode, type WorldPm } from '../pm/world.js';
 import { NOWHERE, type Story, type Theatre, tooSteep } from './growth.js';
 

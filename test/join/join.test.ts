@@ -11,9 +11,9 @@ import { type CertifiedKey, issueCertificate, makeAuthority } from '../../src/jo
 import { joinCluster } from '../../src/join/join-client.js';
 import { renewCertificate } from '../../src/join/renewal.js';
 import { readTicket, writeTicket } from '../../src/join/ticket.js';
-import { Joins } from '../../src/pm/joins.js';
+import { endingCertificates } from '../../src/pm/copies/risks.js';
 import type { NodeRecord } from '../../src/pm/model.js';
-import { endingCertificates } from '../../src/pm/risks.js';
+import { Joins } from '../../src/pm/services/joins.js';
 import { AdminClient } from '../../src/rpc/admin-client.js';
 import { securityOf } from '../../src/rpc/credentials.js';
 import { listenGrpc } from '../../src/rpc/grpc-listener.js';

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { EmbeddedStore } from '../../src/pm/embedded-store.js';
 import { StoreError } from '../../src/pm/store.js';
+import { EmbeddedStore } from '../../src/pm/stores/embedded.js';
 import { realEnv, temporaryFolder } from './real.js';
 import { storeContract } from './store-contract.js';
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { type LoadedLeadership, loadExchange } from '../../src/pm/load-exchange.js';
-import { LastingLoads, SlotLoads } from '../../src/pm/slot-loads.js';
+import { LastingLoads, SlotLoads } from '../../src/pm/nodes/loads.js';
 
 const NODES = [1, 2, 3, 4];
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Topology } from '../../src/cluster/topology.js';
-import { MissingNodes } from '../../src/pm/missing-nodes.js';
+import { MissingNodes } from '../../src/pm/nodes/missing.js';
 import { loadSecurity } from '../../src/rpc/credentials.js';
 import { GrpcTransport } from '../../src/rpc/grpc-transport.js';
 import { startPeerServer } from '../../src/rpc/peer-service.js';

@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { desiredMembers, desiredNodeIds } from '../../src/cluster/group-members.js';
 import type { GroupInfo, GroupMember } from '../../src/cluster/topology.js';
 import { PmError } from '../../src/pm/errors.js';
-import { tablesDesiring } from '../../src/pm/node-removal.js';
+import { tablesDesiring } from '../../src/pm/nodes/removal.js';
 import { World, type WorldNode, type WorldPm } from './world.js';
 
 interface Cluster {

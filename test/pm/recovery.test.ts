@@ -5,9 +5,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { desiredNodeIds } from '../../src/cluster/group-members.js';
 import type { Topology } from '../../src/cluster/topology.js';
-import { newestOf, recovered } from '../../src/pm/founding.js';
+import { newestOf, recovered } from '../../src/pm/home/founding.js';
 import { applyChange, decodeState, groupsOf, stateWrites } from '../../src/pm/model.js';
-import { registered } from '../../src/pm/registration.js';
+import { registered } from '../../src/pm/nodes/registration.js';
 import { address, registrationKey, World } from './world.js';
 
 async function lostCluster(): Promise<Topology> {

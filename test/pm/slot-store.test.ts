@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { SlotStore } from '../../src/pm/slot-store.js';
 import { LEADER_KEY, type MetadataStore, StoreError } from '../../src/pm/store.js';
+import { SlotStore } from '../../src/pm/stores/slot.js';
 import { calmWorld, metadataGroup } from '../sim/calm-world.js';
 import type { CarriedPlacement } from '../sim/carried-placement.js';
 import type { SimMachine } from '../sim/sim-machine.js';

@@ -14,7 +14,7 @@ import type {
 } from '../../src/cluster/topology.js';
 import { Leadership } from '../../src/pm/leader.js';
 import { Manager, type ManagerOptions } from '../../src/pm/manager.js';
-import type { NodeSession } from '../../src/pm/node-registry.js';
+import type { NodeSession } from '../../src/pm/nodes/registry.js';
 import type { GrowthLimits } from '../../src/pm/slots/growth.js';
 import { SimMetadata, type SimMetadataStore } from '../sim/sim-metadata-store.js';
 import { VirtualClock } from './virtual-env.js';

@@ -1,6 +1,6 @@
 /**
  * The placement manager in the nodes of the simulated world: on each machine that is up, the real manager on the node's own slot
- * (src/pm/slot-store.ts). It dies with its machine; nodes find the one that leads as real ones do, by what they know and by asking in turn.
+ * (src/pm/stores/slot.ts). It dies with its machine; nodes find the one that leads as real ones do, by what they know and by asking in turn.
  *
  * Two promises are watched after each event: of each epoch there is one state, whichever manager tells it, and what an operator was told is done is
  * there in the end (decisions.ts).
@@ -9,8 +9,8 @@ import type { Topology } from '../../src/cluster/topology.js';
 import type { Log } from '../../src/env.js';
 import { foundIn } from '../../src/node/disk/founding.js';
 import { newId } from '../../src/pm/catalog.js';
-import { foundingState } from '../../src/pm/founding.js';
-import { SlotStore } from '../../src/pm/slot-store.js';
+import { foundingState } from '../../src/pm/home/founding.js';
+import { SlotStore } from '../../src/pm/stores/slot.js';
 import type { Random } from '../../src/random.js';
 import type { Files } from '../../src/storage/files.js';
 import { Decisions } from './decisions.js';

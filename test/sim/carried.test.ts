@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { userTables } from '../../src/cluster/manager-table.js';
-import { withNewManager } from '../../src/pm/founding.js';
+import { withNewManager } from '../../src/pm/home/founding.js';
 import { isRunning } from '../../src/pm/moves/operation.js';
 import { calmWorld, metadataGroup } from './calm-world.js';
 import { EPOCH_MS } from './sim-env.js';

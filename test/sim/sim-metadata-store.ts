@@ -4,7 +4,6 @@
  * the real ones.
  */
 import type { Env, Timer } from '../../src/env.js';
-import { RevisionedMap, WatchList } from '../../src/pm/revisioned-map.js';
 import {
   type Campaign,
   type CampaignHandlers,
@@ -20,6 +19,7 @@ import {
   type Watch,
   type WatchHandlers,
 } from '../../src/pm/store.js';
+import { RevisionedMap, WatchList } from '../../src/pm/stores/in-memory.js';
 
 export interface SimMetadataOptions {
   /** One way, at most; drawn anew for each message. */

@@ -21,7 +21,7 @@ import type { Log } from '../../src/env.js';
 import type { Identity } from '../../src/node/node.js';
 import { Leadership } from '../../src/pm/leader.js';
 import { Manager, type ManagerOptions } from '../../src/pm/manager.js';
-import type { NodeSession } from '../../src/pm/node-registry.js';
+import type { NodeSession } from '../../src/pm/nodes/registry.js';
 import type { GrowthLimits } from '../../src/pm/slots/growth.js';
 import type { MetadataStore } from '../../src/pm/store.js';
 import { TopologyMessages } from '../../src/pm/topology-messages.js';

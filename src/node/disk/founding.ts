@@ -1,7 +1,7 @@
 /**
  * A new cluster begins as the data folder of its first node: the identity of node 1, and a topology in which it holds the manager's slot, alone.
  * The rest is like a restart: the node creates the replica that the topology names, leads it, and runs the manager, which finds no
- * metadata yet and begins with this topology (pm/founding.ts).
+ * metadata yet and begins with this topology (pm/home/founding.ts).
  *
  * An empty folder alone is no reason for this: a second cluster would be founded on the day on which the disk is lost. It takes a command
  * (`talus init`), or the answers of all other nodes (bootstrap.ts).

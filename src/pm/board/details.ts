@@ -5,7 +5,7 @@ import type { AdminReplica, AdminSlot } from '../../rpc/admin-wire.js';
 import { PmError } from '../errors.js';
 import type { Manager } from '../manager.js';
 import { tableNamed } from '../model.js';
-import { slotViews } from '../views.js';
+import { slotViews } from '../services/views.js';
 import type { CommitTrail } from './commit-trail.js';
 import type { History } from './history.js';
 import { type Moment, perSecond } from './overview.js';

@@ -6,10 +6,10 @@ import type { ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc
 import type { Env } from '../../env.js';
 import { hostPort, type Security } from '../../rpc/credentials.js';
 import { reachableHost } from '../../rpc/manager-addresses.js';
-import { type Calls, READ } from '../calls.js';
 import type { PmConfig } from '../config.js';
 import type { Leadership } from '../leader.js';
 import type { Manager } from '../manager.js';
+import { type Calls, READ } from '../services/calls.js';
 import { AdminCalls } from './admin-calls.js';
 import { Board } from './board.js';
 import { BoardHttp } from './http.js';

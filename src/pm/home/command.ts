@@ -15,8 +15,8 @@ import { MoveClient, type Settings } from '../../rpc/move-client.js';
 import { beginManagerAt, topologyAt } from '../../rpc/topology-service.js';
 import { systemEnv } from '../../system-env.js';
 import type { PmConfig } from '../config.js';
-import { embeddedFolder, openStore } from '../open-store.js';
 import { type MetadataStore, StoreError } from '../store.js';
+import { embeddedFolder, openStore } from '../stores/open.js';
 import { type MoveOptions, moveToNodes, moveToPm, type NewPm, type Nodes, type Outcome } from './move.js';
 import { settingsOf } from './service.js';
 

@@ -8,7 +8,7 @@ import { FIRST_LEVEL, MANAGER_LEVEL } from '../../cluster/features.js';
 import { isManagerTable, MANAGER_COPIES, MANAGER_TABLE } from '../../cluster/manager-table.js';
 import { managerAddresses } from '../../rpc/manager-addresses.js';
 import type { PmHome } from '../../rpc/move-client.js';
-import { homesFor, withCopies } from '../copies.js';
+import { homesFor, withCopies } from '../copies/count.js';
 import { PmError } from '../errors.js';
 import { type Change, DROPPED_TABLES_MAX, type NodeRecord, type State } from '../model.js';
 import { creationOn, freshTableId, type PlacementView } from '../tables.js';

@@ -5,9 +5,9 @@ import type { UntypedServiceImplementation } from '@grpc/grpc-js';
 import { managerSettings } from '../../cluster/manager-settings.js';
 import { kebab } from '../../config.js';
 import type { LeaveRequest, Records, Settings } from '../../rpc/move-client.js';
-import { type Calls, OWN, WRITE } from '../calls.js';
 import type { PmConfig } from '../config.js';
 import { PmError } from '../errors.js';
+import { type Calls, OWN, WRITE } from '../services/calls.js';
 import type { Home } from './home.js';
 
 type ManagerKey = keyof ReturnType<typeof managerSettings>;

@@ -12,8 +12,8 @@ import type {
   SetTableSlotsRequest,
   SplitSlotRequest,
 } from '../../rpc/admin-wire.js';
-import { type Calls, READ, WRITE } from '../calls.js';
 import type { Manager } from '../manager.js';
+import { type Calls, READ, WRITE } from '../services/calls.js';
 import type { Operation } from './operation.js';
 import { moveViews, operationView } from './views.js';
 

@@ -4,9 +4,9 @@
  */
 import type { Env } from '../../env.js';
 import type { State } from '../model.js';
-import type { NodesView } from '../node-removal.js';
+import type { SlotLoads } from '../nodes/loads.js';
+import type { NodesView } from '../nodes/removal.js';
 import type { Planner, Step } from '../planning.js';
-import type { SlotLoads } from '../slot-loads.js';
 import { ended, isOfSlots, isRunning, type Operation, withOperation } from './operation.js';
 import type { Move } from './plan.js';
 import { beginMoves, isDone, movesFor, notBegun } from './steps.js';

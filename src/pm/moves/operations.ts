@@ -10,8 +10,9 @@ import type { NodeInfo } from '../../cluster/topology.js';
 import type { Env } from '../../env.js';
 import { HASH_SLOTS } from '../../slot/model/hash.js';
 import type { Catalog } from '../catalog.js';
+import { fewerManagerCopies } from '../copies/manager-slot.js';
+import { refuseWithoutMajority } from '../copies/quorum.js';
 import { PmError } from '../errors.js';
-import { fewerManagerCopies } from '../manager-copies.js';
 import {
   applyChange,
   type Change,
@@ -22,10 +23,9 @@ import {
   tableNamed,
 } from '../model.js';
 import type { NewestMetadata } from '../newest-metadata.js';
-import type { NodeChanges } from '../node-changes.js';
-import { countsOn, type NodesView } from '../node-removal.js';
+import type { NodeChanges } from '../nodes/changes.js';
+import { countsOn, type NodesView } from '../nodes/removal.js';
 import { isOnMachineOf } from '../plan.js';
-import { refuseWithoutMajority } from '../quorum.js';
 import { asChosen, type CutPlace, cutOf } from '../slots/cuts.js';
 import { mergeOf } from '../slots/merges.js';
 import { refuseOlderNodes, slotsLeft } from '../slots/slots-left.js';

@@ -6,10 +6,10 @@
  */
 import { desiredMembers, desiredNodeIds, hasMember, isAsDesired } from '../../cluster/group-members.js';
 import type { GroupInfo, TableInfo } from '../../cluster/topology.js';
+import { quorumOf } from '../copies/quorum.js';
 import { type Change, groupsOf, type NodeRecord, type State, takesCopies } from '../model.js';
-import { countsOn, type NodesView } from '../node-removal.js';
+import { countsOn, type NodesView } from '../nodes/removal.js';
 import { isOnMachineOf } from '../plan.js';
-import { quorumOf } from '../quorum.js';
 import { withMembers } from '../tables.js';
 import type { Operation } from './operation.js';
 import { type Move, type MoveGroup, type MoveNode, type MovePlan, planMoves } from './plan.js';

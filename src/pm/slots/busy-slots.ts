@@ -2,10 +2,10 @@
  * Which slots keep their leaders busy, and which nodes have spare capacity, by what nodes report of their event loops (cluster/activity.ts). Pure.
  *
  * A node reports how long its loop worked and how many commands each of its slots ran; a slot's share of the time is its share of the commands.
- * A slot is split only if it had a large share for half a minute, and merged only if it had a small one for minutes (slot-loads.ts).
+ * A slot is split only if it had a large share for half a minute, and merged only if it had a small one for minutes (nodes/loads.ts).
  */
 import type { Activity, PossibleCut } from '../../cluster/activity.js';
-import { LastingLoads, SlotLoads } from '../slot-loads.js';
+import { LastingLoads, SlotLoads } from '../nodes/loads.js';
 
 const SPAN_MS = 10_000;
 const SPANS = 3;

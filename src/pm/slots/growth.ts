@@ -5,7 +5,7 @@
  * (best-cut.ts): else it stays whole, and `whyWhole` says so.
  *
  * After a split or a merge a slot is judged by its size only when its node has measured that anew, and by its load, an average over minutes
- * (slot-loads.ts), only when as many minutes have passed.
+ * (nodes/loads.ts), only when as many minutes have passed.
  * PM never merges a table to fewer slots than an operator chose.
  */
 
@@ -17,7 +17,7 @@ import { intervalOfGroup } from '../../slot/model/layout.js';
 import { textOf } from '../../slot/model/position.js';
 import { type Change, type State, takesCopies } from '../model.js';
 import { isOfSlots, isRunning } from '../moves/operation.js';
-import type { NodeRegistry } from '../node-registry.js';
+import type { NodeRegistry } from '../nodes/registry.js';
 import type { Planner, Step } from '../planning.js';
 import { type BestCut, bestCut, type WhyWhole } from './best-cut.js';
 import { CUTS_AT_ONCE, middleOf, type WantedCut, withCuts } from './cuts.js';

@@ -13,7 +13,7 @@ import { intervalOf, intervalOfGroup, slotAfter, withoutSource } from '../../slo
 import { compared, joined, textOf } from '../../slot/model/position.js';
 import { PmError } from '../errors.js';
 import { type Change, type State, slotNamed, tableNamed } from '../model.js';
-import type { NodesView } from '../node-removal.js';
+import type { NodesView } from '../nodes/removal.js';
 import { withMembers } from '../tables.js';
 import { asChosen, type LeadersView, sizeOf } from './cuts.js';
 

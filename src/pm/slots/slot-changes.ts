@@ -8,7 +8,7 @@ import type { TableInfo } from '../../cluster/topology.js';
 import type { Env } from '../../env.js';
 import type { Change, State } from '../model.js';
 import { ended, isOfSlots, isRunning, withOperation } from '../moves/operation.js';
-import type { NodeRegistry } from '../node-registry.js';
+import type { NodeRegistry } from '../nodes/registry.js';
 import type { Planner, Step } from '../planning.js';
 import { doneCuts, type LeadersView, nextCuts, withCuts } from './cuts.js';
 import type { Growth } from './growth.js';

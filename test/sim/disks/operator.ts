@@ -3,9 +3,9 @@
  * typed, in any order. The operator knows one thing that the program can't: which machines are lost, and which are only down.
  */
 import { findingsOf, wordFor } from '../../../src/cli/findings.js';
+import type { Recovered } from '../../../src/pm/copies/recovery.js';
 import { PmError } from '../../../src/pm/errors.js';
-import type { Recovered } from '../../../src/pm/slot-recovery.js';
-import { nodeViews, slotViews } from '../../../src/pm/views.js';
+import { nodeViews, slotViews } from '../../../src/pm/services/views.js';
 import type { DiskWorld, Machine } from './world.js';
 
 /** What `talus doctor` sees from its own machine: nothing wrong. */

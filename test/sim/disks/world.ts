@@ -9,7 +9,7 @@ import { silentLog } from '../../../src/env.js';
 import { desiredOf, reportedConfiguration } from '../../../src/node/world/members.js';
 import { TopologyView } from '../../../src/node/world/topology.js';
 import type { Manager } from '../../../src/pm/manager.js';
-import type { NodeSession } from '../../../src/pm/node-registry.js';
+import type { NodeSession } from '../../../src/pm/nodes/registry.js';
 import { emptyConfiguration, isVoter, membersOf } from '../../../src/raft/membership.js';
 import type { MemberId } from '../../../src/raft/message.js';
 import { type Random, seededRandom } from '../../../src/random.js';

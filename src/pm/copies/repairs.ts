@@ -1,0 +1,86 @@
+/**
+ * A node that stays down for `replace-after-seconds` counts as lost: its replicas are put on others, as `talus node replace` does (nodes/removal.ts).
+ * Its record stays, so if it does come back it can take replicas again.
+ *
+ * One node at a time, and none while several are down: that looks like a network partition, or a site without power, and moving all data about would
+ * make it worse. The time counts from when this PM, while leading, first saw the node as the only one down, so a new leading PM waits the whole time
+ * again. So does the last node to boot after an outage, unless it had been down alone for half of the time before.
+ */
+import type { Env } from '../../env.js';
+import { PmError } from '../errors.js';
+import { type Change, groupsOf, type State } from '../model.js';
+import { countsOn, type NodesView, replacementIn, tablesDesiring } from '../nodes/removal.js';
+import { replicasByNode } from '../plan.js';
+import type { Planner, Step } from '../planning.js';
+import { refuseWithoutMajority } from './quorum.js';
+
+export class Repairs implements Planner {
+  readonly waiting = 'replicas of a lost node are not made anew yet';
+  readonly isUrgent = false;
+  private away: { readonly nodeId: number; readonly sinceMs: number } | undefined;
+
+  constructor(
+    private readonly env: Pick<Env, 'monotonicMs'>,
+    /** How long a node must be down. 0: never replace it. */
+    private readonly afterMs: number,
+    private readonly view: NodesView,
+  ) {}
+
+  next(state: State): Step | undefined {
+    const nodeId = this.afterMs === 0 ? undefined : this.lostNode(state);
+    if (nodeId === undefined) return undefined;
+    refuseWithoutMajority(state, this.view, (group) => countsOn(group, nodeId, this.view));
+    const change = this.nextReplacement(state, nodeId);
+    const table = change?.putTable?.name;
+    return change && { change, done: ['replicas of a lost node are made anew on others', { nodeId, table }] };
+  }
+
+  forget(): void {
+    this.away = undefined;
+  }
+
+  /** A table that has no machine to spare doesn't hold up the others. Its refusal is thrown when only such tables are left. */
+  private nextReplacement(state: State, nodeId: number): Change | undefined {
+    let refusal: PmError | undefined;
+    for (const table of tablesDesiring(state, nodeId)) {
+      try {
+        return replacementIn(table, state, nodeId, undefined, this.view);
+      } catch (why) {
+        if (!(why instanceof PmError)) throw why;
+        refusal ??= why;
+      }
+    }
+    if (refusal !== undefined) throw refusal;
+    return undefined;
+  }
+
+  /** The node to replace: the only one with replicas that is down, once it has been down for `afterMs` or has a successor. */
+  private lostNode(state: State): number | undefined {
+    const nowMs = this.env.monotonicMs();
+    const held = replicasByNode(groupsOf(state));
+    const away = state.nodes
+      .map(({ nodeId }) => nodeId)
+      .filter((id) => held.has(id) && !this.view.isAlive(id));
+    const lost = away.length === 1 ? away[0] : undefined;
+    if (this.away !== undefined && this.away.nodeId !== lost) {
+      const wasLostBefore = away.includes(this.away.nodeId) && nowMs - this.away.sinceMs >= this.afterMs / 2;
+      if (!wasLostBefore) this.forget();
+    }
+    if (lost === undefined) return undefined;
+    this.away ??= { nodeId: lost, sinceMs: nowMs };
+    const isDue = nowMs - this.away.sinceMs >= this.afterMs;
+    return isDue || this.hasSuccessor(state, lost) ? lost : undefined;
+  }
+
+  /** Whether a living node has the same name and address. The process was then restarted without its data, so waiting is useless. */
+  private hasSuccessor({ nodes }: State, nodeId: number): boolean {
+    const { name, host, peerPort } = nodes.find((node) => node.nodeId === nodeId)!;
+    return nodes.some(
+      (node) =>
+        node.name === name &&
+        node.host === host &&
+        node.peerPort === peerPort &&
+        this.view.isAlive(node.nodeId),
+    );
+  }
+}

@@ -1,0 +1,128 @@
+/**
+ * talus.admin.v1.AdminService over the manager.
+ */
+
+import type { UntypedServiceImplementation } from '@grpc/grpc-js';
+import { userTables } from '../../cluster/manager-table.js';
+import type {
+  AdminCluster,
+  AdminTable,
+  CreateTableRequest,
+  GetClusterRequest,
+  ListSlotsRequest,
+  RecoverSlotRequest,
+  ReplaceNodeRequest,
+  SetTablePasswordRequest,
+  TransferLeaderRequest,
+  TransferLeaderResponse,
+  UpdateTableRequest,
+} from '../../rpc/admin-wire.js';
+import { packageVersion } from '../../rpc/package-root.js';
+import { PmError } from '../errors.js';
+import type { Manager } from '../manager.js';
+import { tableNamed } from '../model.js';
+import { moveHandlers } from '../moves/handlers.js';
+import { type Calls, READ, WRITE } from './calls.js';
+import { clusterView, nodeViews, slotViews, tableView } from './views.js';
+
+function clusterOf(manager: Manager, slotsMax: number): AdminCluster {
+  const { nodeRegistry, growth } = manager;
+  return {
+    ...clusterView(manager.state(), nodeRegistry, manager.risks(), slotsMax, growth),
+    ...{ pmVersion: packageVersion(), settling: manager.isSettling },
+  };
+}
+
+export function adminHandlers(manager: Manager, calls: Calls): UntypedServiceImplementation {
+  const { nodeRegistry } = manager;
+  const change = changes(manager, calls);
+  return {
+    ...moveHandlers(manager, calls),
+    GetCluster: calls.unary('GetCluster', READ, ({ slotsMax }: GetClusterRequest) =>
+      clusterOf(manager, slotsMax || Number.POSITIVE_INFINITY),
+    ),
+    ListNodes: calls.unary('ListNodes', READ, () => ({ nodes: nodeViews(manager.state(), nodeRegistry) })),
+    ListTables: calls.unary('ListTables', READ, () => ({
+      tables: userTables(manager.state().tables).map(tableView),
+    })),
+    ListSlots: calls.unary('ListSlots', READ, ({ table: name, pageSize, pageToken }: ListSlotsRequest) => {
+      const table = tableNamed(manager.state(), name);
+      if (!table) throw new PmError('NOT_FOUND', `there is no table ${JSON.stringify(name)}`);
+      const from = firstOfPage(pageToken);
+      const to = pageSize > 0 ? from + pageSize : table.slots;
+      const nextPageToken = to < table.slots ? String(to) : '';
+      return { slots: slotViews(table, nodeRegistry, from, to, manager.growth), nextPageToken };
+    }),
+    CreateTable: change('CreateTable', (request: CreateTableRequest) => create(manager, request)),
+    UpdateTable: change('UpdateTable', async ({ name, replicas }: UpdateTableRequest) => {
+      const state = await manager.setReplicas(name, replicas);
+      return { table: tableView(tableNamed(state, name)!) };
+    }),
+    SetTablePassword: change('SetTablePassword', async (request: SetTablePasswordRequest) => {
+      const { name, password, dropOld } = request;
+      const state = await manager.passwords.change(name, { dropOld, ...(password !== '' && { password }) });
+      return { table: tableView(tableNamed(state, name)!) };
+    }),
+    DropTable: change('DropTable', async ({ name }: { name: string }) => {
+      await manager.dropTable(name);
+      return {};
+    }),
+    DropUser: change('DropUser', async ({ name }: { name: string }) => {
+      await manager.users.drop(name);
+      return {};
+    }),
+    ReplaceNode: calls.unary('ReplaceNode', WRITE, async ({ node, by }: ReplaceNodeRequest) => {
+      const done = await manager.nodeChanges.replace(node, by);
+      return { nodeId: done.node.nodeId, name: done.node.name, slots: done.slots };
+    }),
+    RemoveNode: calls.unary('RemoveNode', WRITE, async ({ node }: { node: string }) => {
+      const { nodeId, name } = await manager.nodeChanges.remove(node);
+      return { nodeId, name };
+    }),
+    RecoverSlot: calls.unary('RecoverSlot', WRITE, async ({ table, slot, dryRun }: RecoverSlotRequest) => {
+      const { survivorNodeId, text } = await manager.slotRecovery.recover(table, slot, dryRun);
+      return { nodeId: survivorNodeId, text };
+    }),
+    TransferLeader: calls.unary('TransferLeader', WRITE, (request: TransferLeaderRequest) =>
+      transfer(manager, request),
+    ),
+  };
+}
+
+/** Makes handlers for calls that change the topology: each replies only after the nodes have the new one, or the wait for them has timed out. */
+function changes(manager: Manager, calls: Calls) {
+  return <Request extends object, Response>(
+    method: string,
+    answer: (request: Request) => Promise<Response>,
+  ) =>
+    calls.unary(method, WRITE, async (request: Request) => {
+      const response = await answer(request);
+      await manager.untilAllKnow();
+      return response;
+    });
+}
+
+/** The token is the number of the page's first slot. */
+function firstOfPage(token: string): number {
+  if (/^\d{0,9}$/.test(token)) return Number(token);
+  throw new PmError('INVALID_ARGUMENT', 'page_token: expected next_page_token of the previous answer');
+}
+
+async function create(manager: Manager, request: CreateTableRequest): Promise<{ table: AdminTable }> {
+  const state = await manager.createTable({
+    name: request.name,
+    mode: request.mode === 'TABLE_MODE_ASYNC' ? 'async' : 'quorum',
+    ...(request.slots === 0 ? {} : { slots: request.slots }),
+    ...(request.replicas === 0 ? {} : { replicas: request.replicas }),
+    ...(request.password === '' ? {} : { password: request.password }),
+    ...(request.byRange && { by: 'range' }),
+  });
+  return { table: tableView(tableNamed(state, request.name)!) };
+}
+
+async function transfer(manager: Manager, request: TransferLeaderRequest): Promise<TransferLeaderResponse> {
+  const { table, slot, toNode } = request;
+  const toNodeId = toNode ? manager.nodeChanges.node(toNode, 'alive').nodeId : request.toNodeId;
+  const { fromNodeId } = await manager.transferLeader(table, slot, toNodeId);
+  return { fromNodeId, toNodeId };
+}

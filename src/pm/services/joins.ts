@@ -1,0 +1,105 @@
+/**
+ * Lets new machines in: talus.join.v1.JoinService. It is all that callers without a certificate reach (rpc/grpc-listener.ts).
+ */
+import { readFile } from 'node:fs/promises';
+import {
+  type handleUnaryCall,
+  type Server,
+  type ServiceDefinition,
+  status,
+  type UntypedServiceImplementation,
+} from '@grpc/grpc-js';
+import { type JoinRequest, type JoinResponse, joinService } from '../../join/join-wire.js';
+import { refusalOf } from '../../join/ticket.js';
+import { adminService } from '../../rpc/admin-wire.js';
+import { moveService } from '../../rpc/move-client.js';
+import { placementService } from '../../rpc/placement-wire.js';
+import { decodeText, readSecretFile } from '../../written-by-people.js';
+import { PmError } from '../errors.js';
+import { Calls, type CallsOptions, READ } from './calls.js';
+
+/** The settings that name the cluster's secrets. */
+export interface JoinFiles {
+  readonly tlsCaFile?: string | undefined;
+  readonly tlsCaKeyFile?: string | undefined;
+  readonly clusterTokenFile?: string | undefined;
+  readonly clusterToken?: string | undefined;
+}
+
+export interface JoinOptions extends Omit<CallsOptions, 'service' | 'tokenRequired'> {
+  readonly files: JoinFiles;
+  /** Whether a node of the cluster has this name, and if so whether it is alive. */
+  readonly isTaken: (name: string) => 'alive' | 'down' | undefined;
+  /** `host:port` of the nodes that carry the manager. Empty where the manager is a separate process. */
+  readonly managers: () => readonly string[];
+}
+
+const WANTS_CERTIFICATE =
+  "this cluster's processes show certificates: run the command on one of its machines, as the user whose data it is, or name --tls-cert-file, --tls-key-file and --tls-ca-file";
+
+export class Joins {
+  readonly calls: Calls;
+  /** Names given to machines that may not have registered yet. */
+  private readonly given = new Set<string>();
+
+  constructor(private readonly options: JoinOptions) {
+    // New machines show a ticket instead of the token.
+    this.calls = new Calls({ ...options, service: joinService(), tokenRequired: false });
+  }
+
+  /** Serves Join on both servers: `members` gets the calls that other managers forward. On `uncertified` all other services refuse, with the reason. */
+  serveOn(members: Server, uncertified: Server): void {
+    const handlers = {
+      Join: this.calls.unary('Join', READ, (request: JoinRequest) => this.welcome(request)),
+    };
+    for (const server of [members, uncertified]) server.addService(joinService(), handlers);
+    for (const service of [adminService(), placementService(), moveService()])
+      uncertified.addService(service, refuseAll(service));
+  }
+
+  private async welcome(request: JoinRequest): Promise<JoinResponse> {
+    const { files, env, managers } = this.options;
+    const [authorityCertificate, authorityKey] = await Promise.all(
+      [files.tlsCaFile!, files.tlsCaKeyFile!].map(async (file) => decodeText(await readFile(file))),
+    );
+    const refusal = refusalOf(request.secret, authorityKey!, env.wallMs());
+    if (refusal !== undefined) throw new PmError('UNAUTHENTICATED', refusal);
+    const name = this.nameFor(request);
+    this.given.add(name);
+    env.log.info('a new machine joins', { name });
+    return {
+      ...{ name, authorityCertificate: authorityCertificate!, authorityKey: authorityKey! },
+      clusterToken: tokenIn(files),
+      managers: managers(),
+      nodesCarryManager: managers().length > 0,
+    };
+  }
+
+  /** A chosen name may be that of a lost node, which the new one replaces. Other names are made unique. */
+  private nameFor({ name, isNameChosen }: JoinRequest): string {
+    const { isTaken } = this.options;
+    if (isNameChosen && isTaken(name) !== 'alive') return name;
+    if (isNameChosen)
+      throw new PmError('ALREADY_EXISTS', `a living node is called ${name}: choose another --name`);
+    const isFree = (one: string): boolean => isTaken(one) === undefined && !this.given.has(one);
+    for (let number = 1; ; number++) {
+      const one = number === 1 ? name : `${name}-${number}`;
+      if (isFree(one)) return one;
+    }
+  }
+}
+
+/** The present token: the file may have changed since the start. */
+function tokenIn({ clusterTokenFile, clusterToken }: JoinFiles): string {
+  return clusterTokenFile === undefined ? (clusterToken ?? '') : readSecretFile(clusterTokenFile);
+}
+
+function refuseAll(service: ServiceDefinition): UntypedServiceImplementation {
+  const refusal = { code: status.UNAUTHENTICATED, details: WANTS_CERTIFICATE };
+  const unary: handleUnaryCall<unknown, unknown> = (_call, callback) => callback(refusal);
+  const stream = (call: { emit(event: 'error', why: object): void }): void =>
+    void call.emit('error', refusal);
+  return Object.fromEntries(
+    Object.entries(service).map(([name, { responseStream }]) => [name, responseStream ? stream : unary]),
+  );
+}

@@ -1,0 +1,194 @@
+/**
+ * talus.placement.v1.PlacementService over the manager: registration, and one long-lived stream per node.
+ *
+ * The first topology of a stream is whole, later ones are what has changed since the last. A stream's unsent bytes are bounded: while the
+ * node has not taken the last message, a newer topology waits, alone, replacing the one that waited before; transfer orders are hints and
+ * are dropped.
+ */
+import type { ServerDuplexStream, UntypedServiceImplementation } from '@grpc/grpc-js';
+import type { Activity } from '../../cluster/activity.js';
+import { FIRST_LEVEL } from '../../cluster/features.js';
+import type { Topology, TransferOrder } from '../../cluster/topology.js';
+import {
+  type ChangeUserRequest,
+  type ChangeUserResponse,
+  decodeReport,
+  type GetMembershipResponse,
+  type Hello,
+  type OpenDatabaseRequest,
+  type OpenDatabaseResponse,
+  type RegisterRequest,
+  type SessionRequest,
+  type SessionResponse,
+} from '../../rpc/placement-wire.js';
+import { KnownReplicas, type ReportNews } from '../../rpc/report-news.js';
+import { decodeUser, plainAddress, plainBoot } from '../../rpc/topology-wire.js';
+import { PmError } from '../errors.js';
+import type { Manager } from '../manager.js';
+import type { NodeSession } from '../nodes/registry.js';
+import { TopologyMessages } from '../topology-messages.js';
+import { type Calls, OWN } from './calls.js';
+
+export interface PlacementOptions {
+  readonly manager: Manager;
+  readonly calls: Calls;
+  otherLeader(): string | undefined;
+  /** The cluster that this process belongs to; empty: none yet. */
+  clusterId(): string;
+  /** Called with the activity that a node reports. */
+  onActivity(nodeId: number, activity: Activity): void;
+}
+
+type Stream = ServerDuplexStream<SessionRequest, SessionResponse>;
+
+export function placementHandlers(options: PlacementOptions): UntypedServiceImplementation {
+  const { manager, calls } = options;
+  const topologies = new TopologyMessages();
+  return {
+    Register: calls.unary('Register', { isRead: false }, (request: RegisterRequest) => {
+      if (!request.address) throw new PmError('INVALID_ARGUMENT', 'address: expected where the node listens');
+      return manager.register({
+        registrationKey: request.registrationKey,
+        nodeId: request.nodeId,
+        clusterId: request.clusterId,
+        address: plainAddress(request.address),
+        ...(request.boot && { boot: plainBoot(request.boot) }),
+        featureLevel: request.featureLevel || FIRST_LEVEL,
+        ...(request.pmAddresses && { pmAddresses: request.pmAddresses }),
+      });
+    }),
+    OpenDatabase: calls.unary(
+      'OpenDatabase',
+      { isRead: false },
+      async ({ number }: OpenDatabaseRequest): Promise<OpenDatabaseResponse> => {
+        const state = await manager.openDatabase(number);
+        return { epoch: state.cluster.epoch };
+      },
+    ),
+    ChangeUser: calls.unary(
+      'ChangeUser',
+      { isRead: false },
+      async ({ name, before, after }: ChangeUserRequest): Promise<ChangeUserResponse> => {
+        const { state, isDone } = await manager.users.change({
+          name,
+          before: before ? decodeUser(before) : undefined,
+          after: after ? decodeUser(after) : undefined,
+        });
+        if (isDone) await manager.untilAllKnow();
+        return { epoch: state.cluster.epoch, done: isDone };
+      },
+    ),
+    GetMembership: calls.unary(
+      'GetMembership',
+      OWN,
+      (): GetMembershipResponse => ({ clusterId: options.clusterId() }),
+    ),
+    Session: (stream: Stream) => void new StreamSession(stream, options, topologies),
+  };
+}
+
+class StreamSession implements NodeSession {
+  nodeId = 0;
+  private attached = false;
+  private ended = false;
+  private waiting: Topology | undefined;
+  /** The topology that was last sent; undefined: none, or the node takes only whole ones. */
+  private sent: Topology | undefined;
+  private takesChanges = false;
+  private blocked = false;
+  private readonly replicas = new KnownReplicas();
+
+  constructor(
+    private readonly stream: Stream,
+    private readonly options: PlacementOptions,
+    private readonly messages: TopologyMessages,
+  ) {
+    stream.on('data', (message: SessionRequest) => this.guarded(() => this.take(message)));
+    stream.on('error', () => this.detach());
+    stream.on('cancelled', () => this.detach());
+    stream.on('end', () => this.end('the node closed the session'));
+    stream.on('drain', () => this.unblock());
+    this.guarded(() => options.calls.admit(stream.metadata));
+  }
+
+  sendTopology(topology: Topology): void {
+    if (this.blocked) {
+      this.waiting = topology;
+      return;
+    }
+    this.write(this.messages.messageFor(this.sent, topology));
+    if (this.takesChanges) this.sent = topology;
+  }
+
+  sendTransfers(orders: readonly TransferOrder[]): void {
+    if (!this.blocked) this.write({ transfers: { orders } });
+  }
+
+  sendNotice(text: string): void {
+    if (!this.blocked) this.write({ notice: { text } });
+  }
+
+  end(why: string): void {
+    this.refuse(new PmError('UNAVAILABLE', why, this.options.otherLeader()));
+  }
+
+  private take(message: SessionRequest): void {
+    if (this.ended) return;
+    if (message.hello) this.hello(message.hello);
+    if (message.report) this.report(decodeReport(message.report));
+    if (message.report?.activity) this.options.onActivity(this.nodeId, message.report.activity);
+  }
+
+  private hello(hello: Hello): void {
+    if (this.attached) throw new PmError('INVALID_ARGUMENT', 'hello: sent for the second time');
+    const leader = this.options.otherLeader();
+    if (leader !== undefined)
+      throw new PmError('UNAVAILABLE', `this PM does not lead, ${leader} does`, leader);
+    this.nodeId = hello.nodeId;
+    this.takesChanges = hello.takesChanges;
+    this.options.manager.openSession(this, hello.clusterId, hello.registrationKey);
+    this.attached = true;
+  }
+
+  private report(report: ReportNews): void {
+    if (!this.attached) throw new PmError('INVALID_ARGUMENT', 'report: sent before hello');
+    if (report.nodeId !== this.nodeId) {
+      throw new PmError(
+        'INVALID_ARGUMENT',
+        `report: of node ${report.nodeId} in a session of node ${this.nodeId}`,
+      );
+    }
+    this.options.manager.report(this.replicas.wholeOf(report));
+  }
+
+  private write(message: SessionResponse): void {
+    if (!this.ended) this.blocked = !this.stream.write(message);
+  }
+
+  private unblock(): void {
+    this.blocked = false;
+    const topology = this.waiting;
+    this.waiting = undefined;
+    if (topology) this.sendTopology(topology);
+  }
+
+  private guarded(run: () => void): void {
+    try {
+      run();
+    } catch (error) {
+      this.refuse(error);
+    }
+  }
+
+  private refuse(error: unknown): void {
+    if (this.ended) return;
+    this.detach();
+    this.stream.emit('error', this.options.calls.failure('Session', error));
+  }
+
+  private detach(): void {
+    this.ended = true;
+    if (this.attached) this.options.manager.closeSession(this);
+    this.attached = false;
+  }
+}

@@ -1,0 +1,166 @@
+/**
+ * What the admin API shows: the durable state and what the nodes last reported, put together. Pure reads.
+ */
+
+import { desiredNodeIds, isAsDesired } from '../../cluster/group-members.js';
+import { userTables } from '../../cluster/manager-table.js';
+import type { GroupInfo, GroupMember, ReportedConfiguration, TableInfo } from '../../cluster/topology.js';
+import type {
+  AdminCluster,
+  AdminNode,
+  AdminReplica,
+  AdminRisk,
+  AdminSlot,
+  AdminTable,
+} from '../../rpc/admin-wire.js';
+import { encodeRole } from '../../rpc/placement-wire.js';
+import { encodeMode } from '../../rpc/topology-wire.js';
+import { hashRangeOf, intervalOf, isByRange } from '../../slot/model/layout.js';
+import { textOf } from '../../slot/model/position.js';
+import { wantedCopies } from '../copies/count.js';
+import { isRecoverable } from '../copies/quorum.js';
+import { missingCopies } from '../copies/risks.js';
+import { groupsOf, type State } from '../model.js';
+import type { NodeRegistry } from '../nodes/registry.js';
+import { countedOn } from '../nodes/removal.js';
+import { WHOLE_TEXTS } from '../slots/best-cut.js';
+import type { Growth } from '../slots/growth.js';
+
+export function clusterView(
+  state: State,
+  nodeRegistry: NodeRegistry,
+  risks: readonly AdminRisk[],
+  slotsMax: number,
+  growth?: Pick<Growth, 'whyWhole'>,
+): AdminCluster {
+  return {
+    clusterId: state.cluster.clusterId,
+    epoch: state.cluster.epoch,
+    nodes: nodeViews(state, nodeRegistry),
+    tables: userTables(state.tables).map((table) => ({
+      ...tableView(table),
+      slotList: table.slots > slotsMax ? [] : slotViews(table, nodeRegistry, 0, table.slots, growth),
+    })),
+    risks,
+  };
+}
+
+export function nodeViews(state: State, nodeRegistry: NodeRegistry): readonly AdminNode[] {
+  const leaders = leadersByNode(state, nodeRegistry);
+  const slots = countsByNode(state, nodeRegistry);
+  return state.nodes.map(({ registrationKey: _secret, boot: _boot, registeredEpoch: _epoch, ...node }) => ({
+    ...node,
+    draining: node.draining === true,
+    pid: nodeRegistry.pidOf(node.nodeId),
+    version: nodeRegistry.versionOf(node.nodeId),
+    certificateEndsMs: nodeRegistry.certificateEndsMs(node.nodeId) ?? 0,
+    alive: nodeRegistry.isAlive(node.nodeId),
+    leaders: leaders.get(node.nodeId) ?? 0,
+    slots: slots.get(node.nodeId) ?? 0,
+  }));
+}
+
+export function tableView(table: TableInfo): AdminTable {
+  return {
+    tableId: table.tableId,
+    name: table.name,
+    slots: table.slots,
+    replicas: table.replicas,
+    replicasWanted: wantedCopies(table),
+    mode: encodeMode(table.mode),
+    passwordProtected: table.passwordHash !== undefined,
+    olderPasswordValid: table.olderPasswordHash !== undefined,
+    byRange: isByRange(table),
+    slotList: [],
+  };
+}
+
+/** The slots from `from` to before `to`. */
+export function slotViews(
+  table: TableInfo,
+  nodeRegistry: NodeRegistry,
+  from = 0,
+  to = table.slots,
+  growth?: Pick<Growth, 'whyWhole'>,
+): readonly AdminSlot[] {
+  return table.groups.slice(from, to).map(({ groupId }, at) => {
+    const why = growth?.whyWhole(table, groupId);
+    return { ...slotView(table, from + at, nodeRegistry), ...(why && { full: WHOLE_TEXTS[why] }) };
+  });
+}
+
+function slotView(table: TableInfo, slot: number, nodeRegistry: NodeRegistry): AdminSlot {
+  const group = table.groups[slot]!;
+  const { first, last } = isByRange(table) ? { first: 0, last: 0 } : hashRangeOf(table, slot);
+  const leader = nodeRegistry.leaderOf(group.groupId);
+  return {
+    slot,
+    groupId: group.groupId,
+    leaderNodeId: leader?.nodeId ?? 0,
+    term: leader?.report.term ?? 0,
+    lastIndex: leader?.report.lastIndex ?? 0,
+    commitIndex: leader?.report.commitIndex ?? 0,
+    appliedIndex: leader?.report.appliedIndex ?? 0,
+    replicas: replicaViews(group, nodeRegistry),
+    ...membersView(group, leader?.report.configuration),
+    missingNodeIds: missingCopies(group, nodeRegistry).map(({ nodeId }) => nodeId),
+    firstHashSlot: first,
+    lastHashSlot: last,
+    keysOf: textOf(intervalOf(table, slot)),
+    isRecoverable: isRecoverable(group, nodeRegistry),
+  };
+}
+
+/** The desired members, and those that the leader reports. */
+function membersView(
+  group: GroupInfo,
+  configuration: ReportedConfiguration | undefined,
+): Pick<AdminSlot, 'wishedNodeIds' | 'voterNodeIds' | 'learnerNodeIds' | 'joint' | 'asWished'> {
+  const nodesOf = (members: readonly GroupMember[] = []): number[] => members.map(({ nodeId }) => nodeId);
+  return {
+    wishedNodeIds: desiredNodeIds(group),
+    voterNodeIds: nodesOf(configuration?.voters),
+    learnerNodeIds: nodesOf(configuration?.learners),
+    joint: configuration?.joint ?? false,
+    asWished: configuration !== undefined && isAsDesired(group, configuration),
+  };
+}
+
+/** The desired members, and other nodes that report a replica of the group. */
+function replicaViews(group: GroupInfo, nodeRegistry: NodeRegistry): readonly AdminReplica[] {
+  const nodeIds = new Set([...desiredNodeIds(group), ...nodeRegistry.holdersOf(group.groupId)]);
+  return [...nodeIds].map((nodeId) => {
+    const replica = nodeRegistry.replicaOf(nodeId, group.groupId);
+    return {
+      nodeId,
+      role: replica ? encodeRole(replica.role) : 'REPLICA_ROLE_UNSPECIFIED',
+      term: replica?.term ?? 0,
+      lastIndex: replica?.lastIndex ?? 0,
+      commitIndex: replica?.commitIndex ?? 0,
+      appliedIndex: replica?.appliedIndex ?? 0,
+      keys: replica?.keys ?? 0,
+      bytes: replica?.bytes ?? 0,
+      damaged: nodeRegistry.damageOf(nodeId, group.groupId)?.why ?? '',
+    };
+  });
+}
+
+/** For each node, how many slots may still need it (`countedOn`), in one pass over the slots. */
+function countsByNode(state: State, nodeRegistry: NodeRegistry): ReadonlyMap<number, number> {
+  const counts = new Map<number, number>();
+  const nodeIds = state.nodes.map(({ nodeId }) => nodeId);
+  const unheard = nodeIds.filter((nodeId) => nodeRegistry.pidOf(nodeId) === 0);
+  for (const group of groupsOf(state))
+    for (const nodeId of countedOn(group, unheard, nodeRegistry))
+      counts.set(nodeId, (counts.get(nodeId) ?? 0) + 1);
+  return counts;
+}
+
+function leadersByNode(state: State, nodeRegistry: NodeRegistry): ReadonlyMap<number, number> {
+  const counts = new Map<number, number>();
+  for (const { groupId } of state.tables.flatMap((table) => table.groups)) {
+    const nodeId = nodeRegistry.leaderOf(groupId)?.nodeId;
+    if (nodeId !== undefined) counts.set(nodeId, (counts.get(nodeId) ?? 0) + 1);
+  }
+  return counts;
+}

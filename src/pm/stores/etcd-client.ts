@@ -1,0 +1,67 @@
+/** Options and error messages of calls to etcd. */
+import type { IOptions } from 'etcd3';
+import type { Env } from '../../env.js';
+import { StoreError } from '../store.js';
+
+export interface EtcdStoreOptions {
+  /** `host:port` or `https://host:port`. */
+  readonly hosts: readonly string[];
+  /** Put before every key, e.g. `/talus/`. */
+  readonly prefix: string;
+  readonly env: Env;
+  readonly callTimeoutMs?: number;
+  /** Lifetime of the leader's lease: how long the key of a dead leader stays. At least 2. */
+  readonly leaseSeconds?: number;
+  readonly username?: string;
+  readonly password?: string;
+}
+
+type HostPolicy = ReturnType<NonNullable<NonNullable<IOptions['faultHandling']>['host']>>;
+
+/** A policy without a circuit breaker: it calls a host however often that has failed. etcd3 uses only `execute` of a policy. */
+const CALL_ALWAYS = {
+  execute: async (call: (context: object) => unknown) => call({ signal: new AbortController().signal }),
+} as unknown as HostPolicy;
+
+/** The largest answer that is accepted. */
+const RECEIVE_BYTES_MAX = 64 * 1024 * 1024;
+
+/** Errors of etcd that a retry doesn't cure, each with advice for the operator. */
+const REFUSALS: readonly (readonly [sign: RegExp, remedy: string])[] = [
+  [
+    /database space exceeded/,
+    'it has no space left and takes no writes: compact and defragment it, or raise --quota-backend-bytes, then etcdctl alarm disarm',
+  ],
+  [/request is too large/, 'the change is larger than it takes at once: raise its --max-request-bytes'],
+];
+
+/** Runs a call and turns any failure, also one thrown at once, into a StoreError. */
+export async function guarded<T>(call: () => Promise<T>): Promise<T> {
+  try {
+    return await call();
+  } catch (error) {
+    const message = error instanceof Error ? error.message : String(error);
+    const remedy = REFUSALS.find(([sign]) => sign.test(message))?.[1];
+    throw new StoreError(`etcd: ${remedy ?? message}`, remedy !== undefined);
+  }
+}
+
+export function clientOptions(options: EtcdStoreOptions): IOptions {
+  const timeoutMs = options.callTimeoutMs ?? 3000;
+  return {
+    hosts: [...options.hosts],
+    // Only unary calls get a deadline: streams are long-lived, and keepalives detect their failure.
+    defaultCallOptions: (context) => (context.isStream ? {} : { deadline: options.env.wallMs() + timeoutMs }),
+    grpcOptions: {
+      'grpc.keepalive_time_ms': 10_000,
+      'grpc.keepalive_timeout_ms': 5_000,
+      // Ignore HTTP proxies in the environment: they are meant for web traffic, not for PM's metadata.
+      'grpc.enable_http_proxy': 0,
+      'grpc.max_receive_message_length': RECEIVE_BYTES_MAX,
+    },
+    faultHandling: { host: () => CALL_ALWAYS },
+    ...(options.username !== undefined
+      ? { auth: { username: options.username, password: options.password ?? '' } }
+      : {}),
+  };
+}

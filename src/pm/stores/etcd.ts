@@ -1,0 +1,154 @@
+/**
+ * The store in etcd, under one prefix. How etcd fails, and what the store does then:
+ *
+ *   - It is down or slow: calls reject with StoreError after `callTimeoutMs`, and the caller decides. Nothing throws out of an
+ *     event handler, and nothing stops the process.
+ *   - A stream breaks or history is compacted: the watch lists anew and goes on from there (etcd-watch.ts).
+ *   - One connection is reset: the next call makes another. etcd3 would stop calling a host for 5 seconds after three failures,
+ *     and one reset ends more streams than that: the lease would run out meanwhile.
+ *   - It limits the size of an answer: lists are read in pages, all of one revision.
+ *   - It refuses to write (no space, too large a request): the error says what to do.
+ *   - The lease runs out while etcd is unreachable: leadership is lost, and campaigned for again (etcd-campaign.ts).
+ *
+ * etcd3 repeats a call whose answer got lost. A repeated transaction then conflicts with its own first attempt, so `conflict` does not prove that
+ * nothing happened; the catalog marks its commits and reads back (catalog.ts).
+ */
+
+import { Etcd3 } from 'etcd3';
+import type { Env } from '../../env.js';
+import { pushAll } from '../../lists.js';
+import type {
+  Campaign,
+  CampaignHandlers,
+  MetadataStore,
+  StoreCompare,
+  StoreRecord,
+  StoreView,
+  StoreWrite,
+  TxnResult,
+  Watch,
+  WatchHandlers,
+} from '../store.js';
+import { EtcdCampaign } from './etcd-campaign.js';
+import { clientOptions, type EtcdStoreOptions, guarded } from './etcd-client.js';
+import { EtcdWatch } from './etcd-watch.js';
+
+const NO_ANSWER = /UNAVAILABLE|DEADLINE_EXCEEDED|No connection|ECONN|timed out|deadline/i;
+
+/** etcd's request limit keeps records below 1.5 MiB, so a page stays below `RECEIVE_BYTES_MAX`. */
+const PAGE_RECORDS = 32;
+
+export class EtcdStore implements MetadataStore {
+  /** Why the last call failed; undefined if it didn't. This stays current, because the watches keep retrying while etcd is unreachable. */
+  trouble: string | undefined;
+  private readonly client: Etcd3;
+  private readonly env: Env;
+  private readonly prefix: string;
+  private readonly leaseSeconds: number;
+  private readonly watches = new Set<EtcdWatch>();
+
+  constructor(private readonly options: EtcdStoreOptions) {
+    this.env = options.env;
+    this.prefix = options.prefix;
+    this.leaseSeconds = options.leaseSeconds ?? 5;
+    this.client = new Etcd3(clientOptions(options));
+  }
+
+  async get(key: string): Promise<StoreRecord | undefined> {
+    const answer = await this.ask(() => this.client.kv.range({ key: this.bytes(key) }));
+    return answer.kvs.map((kv) => this.record(kv))[0];
+  }
+
+  async list(prefix: string): Promise<StoreView> {
+    const end = prefixEnd(this.bytes(prefix));
+    const records: StoreRecord[] = [];
+    let key = this.bytes(prefix);
+    for (let revision: string | undefined; ; ) {
+      const range = { key, range_end: end, limit: PAGE_RECORDS, ...(revision !== undefined && { revision }) };
+      const answer = await this.ask(() => this.client.kv.range(range));
+      revision ??= answer.header.revision;
+      pushAll(
+        records,
+        answer.kvs.map((kv) => this.record(kv)),
+      );
+      const last = answer.kvs.at(-1);
+      if (!answer.more || last === undefined) return { revision: Number(revision), records };
+      key = Buffer.concat([last.key, Buffer.alloc(1)]);
+    }
+  }
+
+  async txn(compares: readonly StoreCompare[], writes: readonly StoreWrite[]): Promise<TxnResult> {
+    const answer = await this.ask(() =>
+      this.client.kv.txn({
+        compare: compares.map(({ key, revision }) => ({
+          key: this.bytes(key),
+          target: 'Mod' as const,
+          result: 'Equal' as const,
+          mod_revision: revision,
+        })),
+        success: writes.map((write) =>
+          write.kind === 'put'
+            ? { request_put: { key: this.bytes(write.key), value: Buffer.from(write.value) } }
+            : { request_delete_range: { key: this.bytes(write.key) } },
+        ),
+      }),
+    );
+    return answer.succeeded
+      ? { kind: 'committed', revision: Number(answer.header.revision) }
+      : { kind: 'conflict' };
+  }
+
+  watch(prefix: string, handlers: WatchHandlers): Watch {
+    const watch = new EtcdWatch(handlers, {
+      env: this.env,
+      list: () => this.list(prefix),
+      openStream: () => this.client.watchClient.watch(),
+      range: { key: this.bytes(prefix), range_end: prefixEnd(this.bytes(prefix)) },
+      nameOf: (key) => this.name(key),
+      onClosed: () => this.watches.delete(watch),
+    });
+    this.watches.add(watch);
+    return watch;
+  }
+
+  campaign(candidate: string, handlers: CampaignHandlers): Campaign {
+    return new EtcdCampaign(this, this.client, this.env, this.prefix, this.leaseSeconds, candidate, handlers);
+  }
+
+  async close(): Promise<void> {
+    for (const watch of [...this.watches]) watch.close();
+    this.client.close();
+  }
+
+  private async ask<Answer>(call: () => Promise<Answer>): Promise<Answer> {
+    try {
+      const answer = await guarded(call);
+      this.trouble = undefined;
+      return answer;
+    } catch (error) {
+      const { message } = error as Error;
+      const why = NO_ANSWER.test(message) ? 'does not answer' : `answers ${message.replace(/^etcd: /, '')}`;
+      this.trouble = `etcd at ${this.options.hosts.join(', ').replace(/https?:\/\//g, '')} ${why}`;
+      throw error;
+    }
+  }
+
+  private bytes(key: string): Buffer {
+    return Buffer.from(this.prefix + key);
+  }
+
+  private name(key: Buffer): string {
+    return key.toString().slice(this.prefix.length);
+  }
+
+  private record(kv: { key: Buffer; value: Buffer; mod_revision: string }): StoreRecord {
+    return { key: this.name(kv.key), value: kv.value.toString(), revision: Number(kv.mod_revision) };
+  }
+}
+
+/** The first key after all that begin with `prefix`. */
+function prefixEnd(prefix: Buffer): Buffer {
+  const end = Buffer.from(prefix);
+  end[end.length - 1]! += 1;
+  return end;
+}

@@ -1,0 +1,35 @@
+/**
+ * Opens the metadata store that the configuration names.
+ */
+import { join } from 'node:path';
+import type { Env } from '../../env.js';
+import type { PmConfig } from '../config.js';
+import type { MetadataStore } from '../store.js';
+import { EmbeddedStore } from './embedded.js';
+import { EtcdStore } from './etcd.js';
+
+export async function openStore(config: PmConfig, env: Env): Promise<MetadataStore> {
+  if (config.metadata === 'embedded') return EmbeddedStore.open(embeddedFolder(config), env);
+  const { hosts, prefix } = parseEtcdUrl(config.metadata);
+  return new EtcdStore({
+    hosts,
+    prefix,
+    env,
+    ...(config.etcdUsername === undefined ? {} : { username: config.etcdUsername }),
+    ...(config.etcdPassword === undefined ? {} : { password: config.etcdPassword }),
+  });
+}
+
+export function embeddedFolder({ dataDir }: Pick<PmConfig, 'dataDir'>): string {
+  return join(dataDir, 'metadata');
+}
+
+/** `etcd://a:2379,b:2379/prefix`; `etcds` for TLS with publicly signed certificates; prefix `/talus/` when absent. */
+export function parseEtcdUrl(url: string): { readonly hosts: readonly string[]; readonly prefix: string } {
+  const [scheme, rest] = url.split('://') as [string, string];
+  const slash = rest.indexOf('/');
+  const names = slash < 0 ? rest : rest.slice(0, slash);
+  const path = slash < 0 ? '' : rest.slice(slash).replace(/\/+$/, '');
+  const protocol = scheme === 'etcds' ? 'https' : 'http';
+  return { hosts: names.split(',').map((name) => `${protocol}://${name}`), prefix: `${path || '/talus'}/` };
+}

@@ -1,0 +1,248 @@
+/**
+ * The store of a manager that runs in a node: its metadata is a slot of its own (cluster/metadata-slot.ts), of which this node may or may not
+ * have a replica.
+ *
+ * The manager whose node leads the slot is elected, once the replica there has applied an entry of its own term: then it has all that any earlier
+ * manager decided. It writes its address under the leader's key, and the record's revision fences all of its writes. A manager whose node was
+ * deposed can write no more: the slot refuses it, and a newer leader's key refuses what was under way.
+ *
+ * Transactions run one after another. After an unknown outcome a read shows what happened: it waits until all earlier proposals are applied or lost.
+ *
+ * A manager without a replica here never leads; it knows the address of the one that does.
+ */
+import { invariant } from '../../assert.js';
+import {
+  decodeRow,
+  keyOfRow,
+  type MetadataRows,
+  type MetadataSlot,
+  RECORD_ROWS,
+  REFUSED,
+  REVISION_ROW,
+  revisionOf,
+} from '../../cluster/metadata-slot.js';
+import { type Env, pause, type Timer } from '../../env.js';
+import {
+  type Campaign,
+  type CampaignHandlers,
+  LEADER_KEY,
+  type MetadataStore,
+  type StoreChange,
+  type StoreCompare,
+  StoreError,
+  type StoreRecord,
+  type StoreView,
+  type StoreWrite,
+  type TxnResult,
+  type Watch,
+  type WatchHandlers,
+} from '../store.js';
+import { RevisionedMap, WatchList } from './in-memory.js';
+
+/** Polling interval for what raises no event: that another node leads, and that an attempt to be elected failed. */
+const POLL_MS = 250;
+const RESIGN_MS = 500;
+
+export class SlotStore implements MetadataStore {
+  /** The metadata of the replica here. It only moves forward: a new replica is ignored until it has caught up. */
+  private readonly map = new RevisionedMap();
+  private readonly watches: WatchList;
+  private tail: Promise<unknown> = Promise.resolve();
+  private active: SlotCampaign | undefined;
+  private timer: Timer | undefined;
+  private isClosed = false;
+  private groupId: number | undefined;
+  /** True after the slot was replaced by a new one, until watchers have been sent a snapshot of that. */
+  private isRenewed = false;
+
+  constructor(
+    private readonly slot: MetadataSlot,
+    private readonly env: Env,
+  ) {
+    invariant(slot.onChange === undefined, "two stores follow one manager's slot");
+    this.watches = new WatchList(env);
+    // Called when an entry was just applied or the leader has changed: nothing may be proposed in the middle of that.
+    slot.onChange = () => {
+      this.followRows();
+      env.defer(() => this.refresh());
+    };
+    this.followRows();
+    this.pollLater();
+  }
+
+  get trouble(): string | undefined {
+    return this.slot.leaderAddress === undefined ? "the placement manager's slot has no leader" : undefined;
+  }
+
+  async get(key: string): Promise<StoreRecord | undefined> {
+    await this.catchUp();
+    return this.map.get(key);
+  }
+
+  async list(prefix: string): Promise<StoreView> {
+    await this.catchUp();
+    return this.map.list(prefix);
+  }
+
+  txn(compares: readonly StoreCompare[], writes: readonly StoreWrite[]): Promise<TxnResult> {
+    const result = this.tail.then(() => this.run(compares, writes));
+    this.tail = result.catch(() => undefined);
+    return result;
+  }
+
+  watch(prefix: string, handlers: WatchHandlers): Watch {
+    return this.watches.add(prefix, this.map.list(prefix), handlers);
+  }
+
+  campaign(candidate: string, handlers: CampaignHandlers): Campaign {
+    const active = new SlotCampaign(this, this.slot, this.env, candidate, handlers);
+    this.active = active;
+    this.env.defer(() => active.refresh());
+    return active;
+  }
+
+  async close(): Promise<void> {
+    this.isClosed = true;
+    this.slot.onChange = undefined;
+    this.timer?.cancel();
+    this.active?.stop();
+    this.watches.clear();
+  }
+
+  private async run(compares: readonly StoreCompare[], writes: readonly StoreWrite[]): Promise<TxnResult> {
+    const only = compares.map(({ key, revision }) => ({ key, revision }));
+    // A new slot must pass the revisions of the one that it replaces, even if an earlier manager's clock was ahead.
+    const atMs = Math.max(Math.floor(this.env.wallMs()), this.map.revision + 1);
+    const answer = await this.slot.propose({ atMs, compares: only, writes });
+    if (answer.kind === 'unknown') throw new StoreError("the manager's slot has not answered yet");
+    if (answer.kind === 'refused')
+      throw new StoreError(`the manager's slot refused: ${answer.why}`, answer.isLasting);
+    if (answer.revision === REFUSED) return { kind: 'conflict' };
+    this.refresh();
+    return { kind: 'committed', revision: answer.revision };
+  }
+
+  private async catchUp(): Promise<void> {
+    if (!(await this.slot.catchUp()))
+      throw new StoreError(this.trouble ?? "the manager's slot does not answer");
+    this.refresh();
+  }
+
+  private refresh(): void {
+    if (this.isClosed) return;
+    this.followRows();
+    this.active?.refresh();
+  }
+
+  private followRows(): void {
+    const { groupId = this.groupId } = this.slot;
+    if (groupId !== this.groupId) this.begin(groupId);
+    const rows = this.slot.rows();
+    const revision = revisionOf(rows?.get(REVISION_ROW));
+    if (rows !== undefined && revision > this.map.revision) this.follow(rows, revision);
+  }
+
+  /** Switches to another group and forgets the records of the earlier one. The new rows are taken once their revision has passed the old one. */
+  private begin(groupId: number | undefined): void {
+    this.isRenewed = this.groupId !== undefined;
+    this.groupId = groupId;
+    const { revision } = this.map;
+    const gone = this.map.list('').records.map(({ key }) => ({ kind: 'delete', key, revision }) as const);
+    this.map.apply(gone);
+    this.map.revision = revision;
+  }
+
+  private follow(rows: MetadataRows, revision: number): void {
+    const changes: StoreChange[] = [];
+    const gone = new Set(this.map.list('').records.map(({ key }) => key));
+    for (const name of rows.namesFrom(RECORD_ROWS)) {
+      const row = rows.get(name)!;
+      const key = keyOfRow(name);
+      gone.delete(key);
+      invariant(revisionOf(row) <= revision, 'a record is newer than its slot', { key, revision });
+      if (revisionOf(row) !== this.map.get(key)?.revision)
+        changes.push({ kind: 'put', record: { key, ...decodeRow(row) } });
+    }
+    for (const key of gone) changes.push({ kind: 'delete', key, revision });
+    this.map.apply(changes);
+    this.map.revision = revision;
+    if (this.isRenewed) this.watches.restart((prefix) => this.map.list(prefix));
+    else this.watches.publish(changes);
+    this.isRenewed = false;
+  }
+
+  private pollLater(): void {
+    this.timer = this.env.after(POLL_MS, () => {
+      this.refresh();
+      if (!this.isClosed) this.pollLater();
+    });
+  }
+}
+
+class SlotCampaign implements Campaign {
+  /** The term for which this manager was elected, or tries to be; 0: none. */
+  private term = 0;
+  private held: StoreCompare | undefined;
+  private isTrying = false;
+  private isOver = false;
+  private reported: string | undefined | null = null;
+
+  constructor(
+    private readonly store: SlotStore,
+    private readonly slot: MetadataSlot,
+    private readonly env: Env,
+    private readonly candidate: string,
+    private readonly handlers: CampaignHandlers,
+  ) {}
+
+  refresh(): void {
+    if (this.isOver) return;
+    const { ledTerm } = this.slot;
+    if (ledTerm !== this.term) {
+      this.term = ledTerm;
+      if (this.held !== undefined) {
+        this.held = undefined;
+        this.handlers.onLost("this node leads the manager's slot no more");
+      }
+    }
+    if (ledTerm !== 0 && this.held === undefined && !this.isTrying) void this.attempt(ledTerm);
+    this.reportLeader();
+  }
+
+  stop(): void {
+    this.isOver = true;
+  }
+
+  async resign(): Promise<void> {
+    this.isOver = true;
+    const { held } = this;
+    this.held = undefined;
+    if (held === undefined) return;
+    // Frees the key early. Without a majority that fails, but then no other manager can be elected either.
+    const given = this.store.txn([held], [{ kind: 'delete', key: LEADER_KEY }]);
+    await Promise.race([given.catch(() => undefined), pause(this.env, RESIGN_MS)]);
+  }
+
+  /** Writes this manager's address under the leader's key. After a failure the next `refresh` tries again. */
+  private async attempt(term: number): Promise<void> {
+    this.isTrying = true;
+    try {
+      const result = await this.store.txn([], [{ kind: 'put', key: LEADER_KEY, value: this.candidate }]);
+      if (this.isOver || this.slot.ledTerm !== term || result.kind === 'conflict') return;
+      this.held = { key: LEADER_KEY, revision: result.revision };
+      this.reportLeader();
+      this.handlers.onElected(this.held);
+    } catch (error) {
+      this.env.log.warn('not elected yet', { why: String(error) });
+    } finally {
+      this.isTrying = false;
+    }
+  }
+
+  private reportLeader(): void {
+    const leader = this.held === undefined ? this.slot.leaderAddress : this.candidate;
+    if (leader === this.reported) return;
+    this.reported = leader;
+    this.handlers.onLeader(leader);
+  }
+}
