@@ -167,6 +167,7 @@ export class Catalog {
   ): Promise<State | undefined> {
     const compares = [fence, { key: CLUSTER_KEY, revision: this.records.get(CLUSTER_KEY)?.revision ?? 0 }];
     let refusal: string | undefined;
+    let isUnknown = false;
     try {
       const result = await this.options.store.txn(compares, writes);
       if (result.kind === 'committed') {
@@ -176,9 +177,16 @@ export class Catalog {
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       if (error.isRefusal) refusal = error.message;
+      else isUnknown = true;
       this.options.env.log.warn('outcome of a metadata write unknown, reading back', { why: error.message });
     }
     const done = await this.readBack(after.cluster.commitId);
+    // Only the last commit leaves its id. Once a later leader has committed, the store no longer shows whether this one came before.
+    if (isUnknown && done === undefined && (this.current?.cluster.epoch ?? 0) > after.cluster.epoch)
+      throw new PmError(
+        'UNAVAILABLE',
+        'outcome unknown, the change may have happened: another PM has written since',
+      );
     if (done === undefined && refusal !== undefined)
       throw new PmError('FAILED_PRECONDITION', `nothing was changed: ${refusal}`);
     return done;

@@ -167,6 +167,24 @@ test('the answer of the store lost: the table is found to be there, and the call
   assert.ok(state.tables.some((table) => table.name === 'users'));
 });
 
+test('the answer of the store lost, and the next PM writes before it is read back: the outcome is unknown', async () => {
+  const world = new World();
+  const first = await world.pm('pm-1:9300');
+  await threeNodes(world, first);
+  const next = await world.pm('pm-2:9300');
+  const { store } = first;
+  const list = store.list.bind(store);
+  store.list = (prefix) => pause(store.env, 10_000).then(() => list(prefix));
+  store.loseNextAnswer();
+  const refused = assert.rejects(first.manager.createTable(WISH), refusal('UNAVAILABLE', /outcome unknown/));
+  await world.clock.pass(100);
+  await world.clock.settle(first.leadership.resign());
+  await world.clock.pass(1000);
+  await world.register(next, 'd');
+  await world.clock.settle(refused);
+  assert.ok(next.manager.state().tables.some(({ name }) => name === WISH.name));
+});
+
 test('the store out of reach: writes say that the outcome is unknown, reads and sessions go on', async () => {
   const world = new World();
   const pm = await world.pm();
