@@ -90,6 +90,29 @@ test('what follows a command that a changed slot sent back goes behind it, whate
   assert.deepEqual(fleet.sentWords.slice(4), ['2: c']);
 });
 
+test('a refusal that names the new leader does not let a later command pass, although that one waits for a leader', () => {
+  const fleet = new Fleet();
+  fleet.leads(2, 5);
+  fleet.ask('write', 'a');
+  fleet.leaders.forgetNode(2);
+  fleet.ask('write', 'b');
+  fleet.refused(fleet.sent[0]!, 'notLeader', { nodeId: 3, term: 6 });
+  assert.deepEqual(fleet.sentWords, ['2: a', '3: a', '3: b']);
+});
+
+test('nor does such a refusal let a later command follow moved keys before it', () => {
+  const fleet = new Fleet();
+  fleet.asksAnew = true;
+  fleet.leads(2, 5);
+  fleet.ask('write', 'a');
+  fleet.ask('write', 'b');
+  fleet.leaders.forgetNode(2);
+  fleet.ask('write', 'c');
+  fleet.refused(fleet.sent[0]!, 'moved');
+  fleet.refused(fleet.sent[1]!, 'notLeader', { nodeId: 3, term: 6 });
+  assert.deepEqual(fleet.sentWords.slice(2), ['3: a', '3: b', '3: c']);
+});
+
 test('the members change under way: who led is gone, those there are now are asked, and no client hears of it', async () => {
   const fleet = new Fleet();
   fleet.leads(2, 5);

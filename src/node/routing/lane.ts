@@ -158,11 +158,12 @@ export class Lane {
   }
 
   private ended(request: Routed, outcome: ForwardOutcome): void {
+    // News of a leader may wake this very lane. The request still counts as in flight then, so that no later one can pass it.
+    this.reportLeader(request.leader, outcome);
     this.underWay--;
-    const { leader } = request;
     if (request.here) this.leaveReplica(request);
     const isMoved = outcome.kind === 'refused' && outcome.why === 'moved' && request.anew !== undefined;
-    const retry = !isMoved && this.mayRetry(request, leader, outcome);
+    const retry = !isMoved && this.mayRetry(request, outcome);
     if (isMoved) this.sentBack(request);
     else if (retry) this.again.push(request);
     else if (outcome.kind !== 'refused') this.ran(request);
@@ -231,20 +232,25 @@ export class Lane {
     return again.filter((request) => isPassed(request, this.ranUpTo));
   }
 
-  private mayRetry(request: Routed, leader: Leadership, outcome: ForwardOutcome): boolean {
-    if (outcome.kind === 'done') return false;
-    const { env, leaders, settings } = this.router;
-    const nowMs = env.monotonicMs();
-    if (outcome.kind === 'unknown') {
-      leaders.doubt(this.groupId, leader);
-      request.againUntilMs ??= nowMs + settings.requestTimeoutMs;
-      return request.kind === 'read' && request.againUntilMs > nowMs;
-    }
-    if (outcome.why !== 'notLeader') return false;
+  /** Tells the node what the outcome says about the leader that the request was sent to. */
+  private reportLeader(leader: Leadership, outcome: ForwardOutcome): void {
+    const { leaders } = this.router;
+    if (outcome.kind === 'unknown') leaders.doubt(this.groupId, leader);
+    if (outcome.kind !== 'refused' || outcome.why !== 'notLeader') return;
     leaders.doubt(this.groupId, leader);
     if (outcome.leader !== undefined && !same(outcome.leader, leader))
       leaders.learn(this.groupId, outcome.leader);
-    return this.noLeaderLimitMs(request) > nowMs;
+  }
+
+  private mayRetry(request: Routed, outcome: ForwardOutcome): boolean {
+    if (outcome.kind === 'done') return false;
+    const { env, settings } = this.router;
+    const nowMs = env.monotonicMs();
+    if (outcome.kind === 'unknown') {
+      request.againUntilMs ??= nowMs + settings.requestTimeoutMs;
+      return request.kind === 'read' && request.againUntilMs > nowMs;
+    }
+    return outcome.why === 'notLeader' && this.noLeaderLimitMs(request) > nowMs;
   }
 
   /** No leader is known: waits for one, and refuses what has waited too long. */
