@@ -44,6 +44,7 @@ import { Snapshots } from './replicas/snapshots.js';
 import { Forwarder } from './routing/forwarder.js';
 import { Leaders } from './routing/leaders.js';
 import { Router } from './routing/router.js';
+import { SessionQueue } from './routing/session-queue.js';
 import { Units } from './units/units.js';
 import { IDENTITY_FILE, type Identity, identityRow, TOPOLOGY_FILE } from './world/data-folder.js';
 import { fileKeeper, readJson, registrationKey, writeJson } from './world/json-files.js';
@@ -82,7 +83,7 @@ export class Node implements SessionHost {
   readonly manager: ManagerReplica;
   readonly users = new Users(this);
   readonly incarnation: string;
-  readonly scripts = new SharedScripts(() => this.router.session(`${this.incarnation}:scripts`));
+  readonly scripts = new SharedScripts(() => new SessionQueue(this.router, `${this.incarnation}:scripts`));
   private identity: Identity | undefined;
   private topologyView = TopologyView.empty;
   private adopting: Promise<void> = Promise.resolve();

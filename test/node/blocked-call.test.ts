@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { BlockedCall } from '../../src/node/clients/blocked/call.js';
 import { BlockedCalls } from '../../src/node/routing/blocked-calls.js';
-import type { RouteOutcome, RouteRequest } from '../../src/node/routing/router.js';
+import type { RouteOutcome, RouteRequest } from '../../src/node/routing/route.js';
 import type { Ending } from '../../src/resp/handler.js';
 import { bulk, integer, NULL_ARRAY, type Reply } from '../../src/resp/reply.js';
 import { VirtualClock } from '../pm/virtual-env.js';
@@ -31,7 +31,7 @@ class World {
       {
         env: this.env,
         calls: this.calls,
-        routed: { name: 's', execute: (groupId, request) => this.take(groupId, request) },
+        queue: { name: 's', execute: (groupId, request) => this.take(groupId, request) },
         leave: (node, groupId, _session, part) => void this.log.push(`leave ${node} ${groupId} ${part}`),
         refusal: () => this.refusal,
         // The sister has the next number.

@@ -2,10 +2,15 @@
  * A node's router, forwarder and knowledge of leaders, all real, among peers that answer when the test says so: each request
  * that left is in `sent`, each that reached the own replicas in `local`.
  */
+import assert from 'node:assert/strict';
+import type { TableInfo } from '../../src/cluster/topology.js';
+import { gate, type Request } from '../../src/commands/table.js';
 import { type Asked, writtenAsked } from '../../src/node/routing/asked.js';
 import { Forwarder, type Leadership, type RemovalAnswer } from '../../src/node/routing/forwarder.js';
 import { Leaders } from '../../src/node/routing/leaders.js';
-import { type RouteOutcome, Router, type RouterSession } from '../../src/node/routing/router.js';
+import type { CommandSender, RouteOutcome } from '../../src/node/routing/route.js';
+import { Router } from '../../src/node/routing/router.js';
+import { SessionQueue } from '../../src/node/routing/session-queue.js';
 import { decodeRequest, encodeReplyMessage, type WireRequest } from '../../src/node/routing/wire.js';
 import { encodeReply } from '../../src/resp/encoder.js';
 import { bulk, type Reply } from '../../src/resp/reply.js';
@@ -54,7 +59,7 @@ export class Fleet {
   readonly forwarder: Forwarder;
   readonly leaders: Leaders;
   readonly router: Router;
-  readonly session: RouterSession;
+  readonly session: SessionQueue;
 
   constructor(settings = { requestTimeoutMs: 5000, noLeaderTimeoutMs: 2000 }) {
     const slots = {
@@ -82,13 +87,17 @@ export class Fleet {
     });
     this.router = new Router(
       this.env,
-      { nodeId: SELF, topology: () => ({ layout: this.layout, isGone: () => false }) },
+      {
+        nodeId: SELF,
+        topology: () => ({ layout: this.layout, isGone: () => false, tableById: () => this.table }),
+        keysMoved: () => {},
+      },
       slots,
       this.forwarder,
       this.leaders,
       settings,
     );
-    this.session = this.router.session('session');
+    this.session = new SessionQueue(this.router, 'session');
   }
 
   leads(nodeId: number, term: number, groupId = GROUP): void {
@@ -101,17 +110,28 @@ export class Fleet {
   }
 
   /** What a slot sends back because keys have moved is asked once more, at the same slot. */
-  asksAnew = false;
+  reroutes = false;
   /** Another one: keys may have other slots now. */
   layout = 0;
+  /** The table by which commands are rerouted. */
+  table: TableInfo = {
+    ...{ tableId: 0, name: 'default', slots: 1, replicas: 3, mode: 'quorum' },
+    groups: [{ groupId: GROUP, birthNodeIds: [2, 3] }],
+  };
 
   ask(kind: 'read' | 'write', words: string, groupId = GROUP, session = this.session, here = false): void {
     const commands = [words.split(' ').map((word) => Buffer.from(word))];
     const done = (outcome: RouteOutcome): void => void this.answers.push(`${words} -> ${described(outcome)}`);
     const request = { kind, here, group: { kind: 'lone', commands } } as const;
-    const anew = (ended: typeof done): void =>
-      session.execute(groupId, { ...request, isAnew: true, done: ended });
-    session.execute(groupId, { ...request, ...(this.asksAnew && { anew }), done });
+    if (!this.reroutes) return session.execute(groupId, { ...request, done });
+    const sender: CommandSender = {
+      route: (_table, _slot, _row, _argv, ended) =>
+        session.execute(groupId, { ...request, skipsHold: true, done: ended }),
+      runAsUnit: () => assert.fail('a table of one slot needs no unit'),
+    };
+    const { row, argv } = gate([Buffer.from('GET'), Buffer.from(words)]) as Request;
+    const command = { sender, table: this.table, slot: 0, row, argv, untilMs: undefined };
+    session.execute(groupId, { ...request, command, done });
   }
 
   get sentWords(): string[] {

@@ -196,19 +196,16 @@ test('a large reply comes in parts, small ones pass between them, and what arriv
   const large = array(Array.from({ length: 60 }, (_, at) => bulk(`${at}`.repeat(50_000))));
   const expected: Readonly<Record<string, Reply>> = { large, small: bulk('small') };
   const ask = (session: string): void =>
-    asking.send(
-      2,
-      7,
-      3,
-      { session, kind: 'read', here: false, group: REQUEST.group, deadlineMs: 5000 },
-      (outcome) => {
+    asking.send(2, 7, 3, {
+      ...{ session, kind: 'read', here: false, group: REQUEST.group, deadlineMs: 5000 },
+      forwardingEnded: (outcome) => {
         // Compared as bytes: of megabytes that differ nobody wants to see the difference.
         const [reply] = outcome.kind === 'done' ? outcome.replies : [];
         arrived.push(
           reply !== undefined && bytesOf(reply).equals(bytesOf(expected[session]!)) ? session : 'other',
         );
       },
-    );
+    });
   ask('large');
   ask('small');
   for (const bytes of requests) leader.onRequest(1, bytes);

@@ -54,11 +54,12 @@ test('twenty megabytes each, three at once, and a small one that was asked last 
         group,
         deadlineMs: performance.now() + 20_000,
       } as const;
-      asking!.send(2, 7, 1, request, (outcome: ForwardOutcome) => {
+      const forwardingEnded = (outcome: ForwardOutcome): void => {
         arrived.push(word);
         if (outcome.kind === 'done') resolve(outcome.replies);
         else reject(new Error(outcome.kind));
-      });
+      };
+      asking!.send(2, 7, 1, { ...request, forwardingEnded });
     });
   const all = await Promise.all(['large', 'large', 'large', 'small'].map(ask));
   assert.deepEqual(arrived, ['small', 'large', 'large', 'large']);

@@ -77,7 +77,7 @@ test('definite refusals are tried again in the order sent, after all that was se
 
 test('what follows a command that a changed slot sent back goes behind it, whatever became of it before', () => {
   const fleet = new Fleet();
-  fleet.asksAnew = true;
+  fleet.reroutes = true;
   fleet.leads(2, 5);
   fleet.ask('write', 'a');
   fleet.ask('read', 'b');
@@ -102,7 +102,7 @@ test('a refusal that names the new leader does not let a later command pass, alt
 
 test('nor does such a refusal let a later command follow moved keys before it', () => {
   const fleet = new Fleet();
-  fleet.asksAnew = true;
+  fleet.reroutes = true;
   fleet.leads(2, 5);
   fleet.ask('write', 'a');
   fleet.ask('write', 'b');
@@ -363,8 +363,9 @@ test('a replica that says it leads and refuses is asked again later, not at once
   fleet.ownView = { nodeId: SELF, term: 5 };
   fleet.leads(SELF, 5);
   fleet.ask('write', 'w');
-  for (let passed = 0; passed < 2100; passed++) {
-    if (fleet.answers.length === 0) fleet.local.at(-1)!.request.done({ kind: 'refused', why: 'notLeader' });
+  for (let passed = 0, refused = 0; passed < 2100; passed++) {
+    if (refused < fleet.local.length)
+      fleet.local[refused++]!.request.done({ kind: 'refused', why: 'notLeader' });
     await fleet.clock.pass(1);
   }
   assert.deepEqual(fleet.answers, ['w -> noLeader']);

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { findRow, gate, type Request } from '../../src/commands/table.js';
-import type { RouteOutcome } from '../../src/node/routing/router.js';
+import type { RouteOutcome } from '../../src/node/routing/route.js';
 import { firstCursorIn, scanReply } from '../../src/node/routing/scan-road.js';
 import { merge, type Plan, planOf } from '../../src/node/routing/scatter.js';
 import { seededRandom } from '../../src/random.js';

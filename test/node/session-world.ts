@@ -15,6 +15,7 @@ import { Users } from '../../src/node/clients/users.js';
 import type { ProcessFigures } from '../../src/node/measures/process-figures.js';
 import { nodeView } from '../../src/node/ops/node-view.js';
 import type { Asked } from '../../src/node/routing/asked.js';
+import { SessionQueue } from '../../src/node/routing/session-queue.js';
 import type { TableCommand } from '../../src/node/routing/unit.js';
 import { TopologyView } from '../../src/node/world/topology.js';
 import { Connection } from '../../src/resp/connection.js';
@@ -100,7 +101,7 @@ export class SessionWorld {
       router: fleet.router,
       leaders: fleet.leaders,
       access,
-      scripts: new SharedScripts(() => fleet.router.session('life:scripts')),
+      scripts: new SharedScripts(() => new SessionQueue(fleet.router, 'life:scripts')),
       channels: new Channels(
         fleet.env,
         { send: () => false },

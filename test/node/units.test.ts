@@ -1,7 +1,8 @@
 /** One unit over several slots, and a home that is not led from here any more. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { RouteOutcome, RouterSession } from '../../src/node/routing/router.js';
+import type { RouteOutcome } from '../../src/node/routing/route.js';
+import type { SessionQueue } from '../../src/node/routing/session-queue.js';
 import { declaredLocks } from '../../src/node/routing/unit.js';
 import { Finisher } from '../../src/node/units/finisher.js';
 import { OrphanLocks } from '../../src/node/units/orphan-locks.js';
@@ -126,7 +127,7 @@ test('who leads the home no more leaves the rest to whoever does, though a slot 
       asked++;
       done({ kind: 'refused', why: 'noLeader' });
     },
-  } as unknown as RouterSession;
+  } as unknown as SessionQueue;
   const finisher = new Finisher(
     clock.env(1).env,
     () => session,
@@ -187,7 +188,7 @@ test('a lock goes whose unit had its home in a slot that is being merged and ans
       asked.push(`${groupId} ${group.step.kind}`);
       done({ kind: 'done', replies: [OK] });
     },
-  } as unknown as RouterSession;
+  } as unknown as SessionQueue;
   const replicas = { all: slots, get: (groupId: number) => slots[groupId - 1] };
   const orphans = new OrphanLocks(
     replicas as unknown as ConstructorParameters<typeof OrphanLocks>[0],

@@ -17,7 +17,7 @@ import type { Connection } from '../../resp/connection.js';
 import type { Answer } from '../../resp/handler.js';
 import type { Reply } from '../../resp/reply.js';
 import { LOADING, NOT_AUTHENTICATED } from '../routing/answers.js';
-import type { RouterSession } from '../routing/router.js';
+import type { SessionQueue } from '../routing/session-queue.js';
 import type { BlockedClient } from './blocked/client.js';
 import type { CurrentTable } from './current-table.js';
 import type { Listener } from './listener.js';
@@ -36,7 +36,7 @@ export interface Client {
   readonly transaction: Transaction;
   readonly channels: Listener;
   readonly blocked: BlockedClient;
-  readonly routed: RouterSession;
+  readonly queue: SessionQueue;
   readonly slots: SlotRequests;
   readonly authenticated: boolean;
   readonly isGone: boolean;
@@ -160,7 +160,7 @@ export const GATES: readonly Gate[] = [
     kind: 'refuses',
     stands: ({ transaction }) => transaction.isOpen,
     concerns: isQueued,
-    pass: (client, request) => (client.transaction.isOpen ? queue(client, request) : undefined),
+    pass: (client, request) => (client.transaction.isOpen ? addToTransaction(client, request) : undefined),
   },
   {
     name: 'watch',
@@ -286,7 +286,7 @@ function tableNow({ transaction, current }: Client): TableInfo | undefined {
 }
 
 /** Queues a command in the transaction. The statistics count it only when it runs. */
-function queue(client: Client, request: Request): Reply {
+function addToTransaction(client: Client, request: Request): Reply {
   const { transaction, current } = client;
   const whole = wholeScript(client, request);
   const table = tableNow(client);
@@ -302,9 +302,9 @@ function wholeScript(client: Client, request: Request): Request {
 }
 
 /** Holds the next request until WATCH is answered: it may be a read that the transaction depends on. */
-function watch({ current, transaction, routed }: Client, request: Request, answer: Answer): Verdict {
+function watch({ current, transaction, queue }: Client, request: Request, answer: Answer): Verdict {
   const table = current.info;
   if (table === undefined) return current.absence;
-  void transaction.watchKeys(request, table, routed).then(answer);
+  void transaction.watchKeys(request, table, queue).then(answer);
   return 'hold';
 }

@@ -19,7 +19,7 @@ import { isOfKind, nameOf, type Topic, topicOf } from '../channels/topic.js';
 import { Topics } from '../channels/topics.js';
 import type { Heard } from '../measures/client-line.js';
 import { STARTING } from '../routing/answers.js';
-import type { RouterSession } from '../routing/router.js';
+import type { SessionQueue } from '../routing/session-queue.js';
 import { nowOrLater } from './now-or-later.js';
 import type { SessionHost } from './session-host.js';
 import { Tracking, type TrackingHost } from './tracking.js';
@@ -39,11 +39,11 @@ export class Listener implements ChannelsView, Subscriber {
   constructor(
     private readonly host: Pick<SessionHost, 'channels' | 'topology'> & TrackingHost,
     private readonly connection: Pick<Connection, 'protocol' | 'push' | 'requests' | 'requestsInFlight'>,
-    private readonly routed: () => Pick<RouterSession, 'name' | 'rememberReads' | 'whenAnswered'>,
+    private readonly queue: () => Pick<SessionQueue, 'name' | 'rememberReads' | 'whenAnswered'>,
     isByRange: () => boolean,
   ) {
     const channels = (): Channels => this.channelsFor('client tracking');
-    this.tracking = new Tracking(host, connection, routed, channels, isByRange);
+    this.tracking = new Tracking(host, connection, queue, channels, isByRange);
   }
 
   get isListening(): boolean {
@@ -124,7 +124,7 @@ export class Listener implements ChannelsView, Subscriber {
   publish(kind: ChannelKind, name: Buffer, payload: Buffer): Reply | Promise<Reply> {
     const channels = this.channelsFor(`${PREFIXES[kind]}publish`);
     const count = nowOrLater<number | Promise<number>>((done) =>
-      this.routed().whenAnswered(() => done(channels.publish(topicOf(kind, name), payload, this))),
+      this.queue().whenAnswered(() => done(channels.publish(topicOf(kind, name), payload, this))),
     );
     return count instanceof Promise ? count.then(integer) : integer(count);
   }

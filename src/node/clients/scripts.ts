@@ -15,7 +15,7 @@ import { saysOfItself } from '../../commands/scripts/script.js';
 import { gate, isWrite, type Request } from '../../commands/table.js';
 import { array, type ErrorKind, integer, type Reply } from '../../resp/reply.js';
 import { replyTo } from '../routing/answers.js';
-import type { RouterSession } from '../routing/router.js';
+import type { SessionQueue } from '../routing/session-queue.js';
 
 type Answer = (reply: Reply) => void;
 /** Runs a request on the slots of its table. */
@@ -56,7 +56,7 @@ class ScriptRoads {
 
 export class SharedScripts {
   readonly roads = new ScriptRoads();
-  private lanes: RouterSession | undefined;
+  private lanes: SessionQueue | undefined;
   /** Script texts from clients, by digest, least recently used first. */
   private readonly texts = new Map<string, Buffer>();
   private textBytes = 0;
@@ -70,7 +70,7 @@ export class SharedScripts {
   private readonly copied = new Map<number, Buffer>();
 
   /** `open` creates a router session for this class alone. */
-  constructor(private readonly open: () => RouterSession) {}
+  constructor(private readonly open: () => SessionQueue) {}
 
   /** The scripts whose texts this node knows. */
   get known(): { readonly count: number; readonly bytes: number } {

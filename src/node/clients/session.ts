@@ -16,7 +16,7 @@ import { isLoopback } from '../../rpc/credentials.js';
 import { clientLine } from '../measures/client-line.js';
 import { LOADING, NOT_AUTHENTICATED, replyTo } from '../routing/answers.js';
 import type { ScriptUserOf } from '../routing/ask.js';
-import type { RouterSession } from '../routing/router.js';
+import { SessionQueue } from '../routing/session-queue.js';
 import { countAcks } from '../routing/waits.js';
 import type { TopologyView } from '../world/topology.js';
 import { BlockedClient } from './blocked/client.js';
@@ -43,7 +43,7 @@ export class ClientSession implements Session, RequestHandler {
   readonly transaction: Transaction;
   readonly blocked = new BlockedClient(this);
   readonly copy = new TableCopy(this);
-  private lanes: RouterSession | undefined;
+  private ownQueue: SessionQueue | undefined;
   private slotRequests: SlotRequests | undefined;
   readonly channels: Listener;
   readonly connectedAtMs: number;
@@ -66,7 +66,7 @@ export class ClientSession implements Session, RequestHandler {
       connection.authenticated = this.authenticated;
     };
     this.current = new CurrentTable(host, permissionChanged);
-    this.channels = new Listener(host, connection, () => this.routed, this.current.isByRange);
+    this.channels = new Listener(host, connection, () => this.queue, this.current.isByRange);
     permissionChanged();
     host.view.clients.add(this);
   }
@@ -176,18 +176,18 @@ export class ClientSession implements Session, RequestHandler {
     const denied = this.host.topology().users && denialOfAll(this.host, this, taken.requests);
     if (denied !== undefined) return denied;
     const runHere = (row: LocalRow, argv: Args) => runLocal(row, this, argv);
-    return ended(await runQueued(this.host, taken, this.routed, runHere, this.scriptUser));
+    return ended(await runQueued(this.host, taken, this.queue, runHere, this.scriptUser));
   }
 
-  /** The router session, created on first use. */
-  get routed(): RouterSession {
+  /** The queue of the session's requests to slots, created on first use. */
+  get queue(): SessionQueue {
     const { host, connection } = this;
-    this.lanes ??= host.router.session(`${host.incarnation}:${connection.id}`);
-    return this.lanes;
+    this.ownQueue ??= new SessionQueue(host.router, `${host.incarnation}:${connection.id}`);
+    return this.ownQueue;
   }
 
   get slots(): SlotRequests {
-    this.slotRequests ??= new SlotRequests(this.host, this.routed, this);
+    this.slotRequests ??= new SlotRequests(this.host, this.queue, this);
     return this.slotRequests;
   }
 
@@ -258,8 +258,8 @@ export class ClientSession implements Session, RequestHandler {
   }
 
   async replicasWith(needed: number, timeoutMs: number): Promise<number> {
-    await new Promise<void>((resolve) => this.routed.whenAnswered(resolve));
-    const { writes } = this.routed;
+    await new Promise<void>((resolve) => this.queue.whenAnswered(resolve));
+    const { writes } = this.queue;
     if (writes.size === 0) return (this.current.info?.replicas ?? 1) - 1;
     return countAcks(this.host.router, writes, { needed, timeoutMs, isGone: () => this.isGone });
   }

@@ -12,10 +12,10 @@ import type { Interval } from '../../slot/model/position.js';
 import { CROSS_SLOT, replyTo } from '../routing/answers.js';
 import { askUnit, type ScriptUserOf } from '../routing/ask.js';
 import { walkRange } from '../routing/range-walk.js';
-import type { RouteOutcome, RouteRequest, RouterSession } from '../routing/router.js';
+import { type CommandSender, MOVED, type RouteOutcome } from '../routing/route.js';
 import { scanFrom } from '../routing/scan-road.js';
 import { type AskPart, type Plan, planOf, planOverTables, runParts } from '../routing/scatter.js';
-import { SentOn } from '../routing/sent-on.js';
+import type { SessionQueue } from '../routing/session-queue.js';
 import { clusterPlan, slotsHere } from './cluster-plan.js';
 import type { Port, SessionHost } from './session-host.js';
 import { SEVERAL } from './transaction.js';
@@ -32,21 +32,15 @@ export interface Client {
   readonly scriptUser: ScriptUserOf;
 }
 
-export class SlotRequests {
-  private readonly sentOn: SentOn;
+export class SlotRequests implements CommandSender {
   private readonly units: UnitLine;
 
   constructor(
     private readonly host: SessionHost,
-    private readonly routed: RouterSession,
+    private readonly queue: SessionQueue,
     private readonly client: Client,
   ) {
-    this.units = new UnitLine(host, routed, client.scriptUser);
-    this.sentOn = new SentOn(
-      host,
-      (table, slot, { row, argv }, untilMs, done) => this.route(table, slot, row, argv, done, untilMs),
-      (table, request) => this.askParted(table, request),
-    );
+    this.units = new UnitLine(host, queue, client.scriptUser);
   }
 
   /** Answers a read synchronously from a local slot. undefined: that was not possible and had no effect; the caller must use `run`. */
@@ -56,7 +50,7 @@ export class SlotRequests {
     const plan = this.planIn(table, request);
     if ('redirect' in plan || plan.kind !== 'one') return undefined;
     const group: CommandGroup = { kind: 'lone', commands: [argv] };
-    return this.routed.readNow(table.groups[plan.slot]!.groupId, group, meantBy(table, plan.slot))?.[0];
+    return this.queue.readNow(table.groups[plan.slot]!.groupId, group, meantBy(table, plan.slot))?.[0];
   }
 
   /** Runs a command on the slots that it needs. `isTried`: the caller has already tried `readNow`. */
@@ -91,10 +85,10 @@ export class SlotRequests {
         if (!isForeign) return done(reply);
         if (road !== 'narrow') return this.runOverSlots(table, request, done);
         // Later requests of the client have been sent, so a second run would be out of order.
-        if (this.routed.asked !== askedBy || this.routed.isHeld) return done(SEND_AGAIN);
+        if (this.queue.requestCount !== askedBy || this.queue.isHeld) return done(SEND_AGAIN);
         this.runOverSlots(table, request, done);
       });
-      askedBy = this.routed.asked;
+      askedBy = this.queue.requestCount;
     };
     this.host.scripts.run(asked, table, onSlots, answer);
     return road === undefined ? 'hold' : 'go';
@@ -122,10 +116,10 @@ export class SlotRequests {
     else answer(CROSS_SLOT);
   }
 
-  /** Runs a command whose keys a split has put into several slots. SentOn keeps its order, so it skips the session's hold. */
-  private async askParted(table: TableInfo, request: Request): Promise<RouteOutcome> {
-    if (!this.maySpread) return { kind: 'refused', why: 'moved' };
-    return askUnit(this.host, this.routed.ahead, [{ table, request }], this.client.scriptUser);
+  /** Runs a command whose keys a split has put into several slots. The queue keeps its order, so it skips the session's hold. */
+  async runAsUnit(table: TableInfo, request: Request): Promise<RouteOutcome> {
+    if (!this.maySpread) return MOVED;
+    return askUnit(this.host, this.queue.pastHold, [{ table, request }], this.client.scriptUser);
   }
 
   /** Whether a command may use keys of several slots: only on the plain port, and if all nodes support units. */
@@ -181,7 +175,7 @@ export class SlotRequests {
     const { port, readsHere } = this.client;
     const what = [table.tableId, port, readsHere, argv[1]!.toString('latin1')].join(' ');
     const begin = (done: Answer): void => this.runParts(row, plan, () => table, done);
-    this.routed.whenAnswered(() => this.host.router.walks.take(what, begin, answer));
+    this.queue.whenAnswered(() => this.host.router.walks.take(what, begin, answer));
   }
 
   planIn(table: TableInfo, request: Request): Plan | { readonly redirect: Reply } {
@@ -208,20 +202,21 @@ export class SlotRequests {
     this.runParts(request.row, plan, tableOf, answer);
   }
 
+  /** Sends a command to one slot. `untilMs`: set if the command is being rerouted. */
   route(
     table: TableInfo,
     slot: number,
     row: CommandRow,
     argv: Args,
     done: (outcome: RouteOutcome) => void,
-    anewUntilMs?: number,
+    untilMs?: number,
   ): void {
     const group = this.groupOf(row, argv);
     const replies = isWrite(row)
       ? undefined
-      : this.routed.readNow(table.groups[slot]!.groupId, group, meantBy(table, slot));
+      : this.queue.readNow(table.groups[slot]!.groupId, group, meantBy(table, slot));
     if (replies !== undefined) done({ kind: 'done', replies });
-    else this.send(table, slot, row, argv, group, done, anewUntilMs);
+    else this.send(table, slot, row, argv, group, done, untilMs);
   }
 
   /** The command as a group. A script carries its user if that user's rights are limited. */
@@ -240,20 +235,18 @@ export class SlotRequests {
     argv: Args,
     group: CommandGroup,
     done: (outcome: RouteOutcome) => void,
-    anewUntilMs?: number,
+    untilMs?: number,
   ): void {
     const kind = isWrite(row) ? 'write' : 'read';
     const here = this.client.readsHere && kind === 'read';
-    const anew: RouteRequest['anew'] = (ended) =>
-      this.sentOn.add({ table, slot, row, argv, untilMs: anewUntilMs, done: ended });
     const meant = meantBy(table, slot);
-    this.routed.send(table.groups[slot]!.groupId, {
+    this.queue.add(table.groups[slot]!.groupId, {
       kind,
       here,
       group,
       meant,
-      anew,
-      isAnew: anewUntilMs !== undefined,
+      command: { sender: this, table, slot, row, argv, untilMs },
+      skipsHold: untilMs !== undefined,
       done,
     });
   }

@@ -17,7 +17,7 @@ import type { Channels } from '../channels/channels.js';
 import type { CopyHolder } from '../channels/copies.js';
 import type { Subscriber } from '../channels/subscriptions.js';
 import { topicOf } from '../channels/topic.js';
-import type { RouterSession } from '../routing/router.js';
+import type { SessionQueue } from '../routing/session-queue.js';
 import type { Clients } from './clients.js';
 import { nowOrLater } from './now-or-later.js';
 import type { SessionHost } from './session-host.js';
@@ -38,7 +38,7 @@ export class Tracking implements TrackingView, CopyHolder, Subscriber {
   constructor(
     private readonly host: TrackingHost,
     private readonly connection: Pick<Connection, 'protocol' | 'push' | 'requestsInFlight'>,
-    private readonly routed: () => Pick<RouterSession, 'name' | 'rememberReads' | 'whenAnswered'>,
+    private readonly queue: () => Pick<SessionQueue, 'name' | 'rememberReads' | 'whenAnswered'>,
     private readonly channels: () => Channels,
     /** Whether the connection's table is by range, where hashes don't show which keys share a slot. */
     private readonly isByRange: () => boolean,
@@ -61,9 +61,9 @@ export class Tracking implements TrackingView, CopyHolder, Subscriber {
           this,
           () => done(OK),
         );
-      const routed = this.routed();
-      routed.whenAnswered(() => {
-        routed.rememberReads();
+      const queue = this.queue();
+      queue.whenAnswered(() => {
+        queue.rememberReads();
         done(OK);
       });
     });
@@ -118,7 +118,7 @@ export class Tracking implements TrackingView, CopyHolder, Subscriber {
 
   dropCopies(names: readonly string[] | undefined, writer = ''): void {
     const { state, connection } = this;
-    if (state === undefined || (state.isNoLoop && writer !== '' && writer === this.routed().name)) return;
+    if (state === undefined || (state.isNoLoop && writer !== '' && writer === this.queue().name)) return;
     const keys = names === undefined ? NULL : array(names.map((name) => bulk(Buffer.from(name, 'latin1'))));
     if (state.redirect === 0) {
       if (connection.protocol === 3) connection.push(invalidation(keys), connection.requestsInFlight > 0);

@@ -16,7 +16,8 @@ import { groupOfKey } from '../../slot/model/layout.js';
 import { CROSS_SLOT, replyTo } from '../routing/answers.js';
 import { type Asked, askUnit, type ScriptUserOf, type UnitHost } from '../routing/ask.js';
 import { askSlot } from '../routing/ask-slot.js';
-import type { RouteOutcome, RouterSession } from '../routing/router.js';
+import { MOVED, type RouteOutcome } from '../routing/route.js';
+import type { SessionQueue } from '../routing/session-queue.js';
 import type { Watched } from '../routing/unit.js';
 import { mayWrite } from './pause.js';
 import type { SessionHost } from './session-host.js';
@@ -134,13 +135,13 @@ export class Transaction {
   async watchKeys(
     { row, argv, keys }: Request,
     table: TableInfo,
-    routed: Pick<RouterSession, 'execute'>,
+    queue: Pick<SessionQueue, 'execute'>,
   ): Promise<Reply> {
     if (this.isOpen) return error('ERR WATCH inside MULTI is not allowed');
     const asked = [...grouped(keys, (key) => groupOfKey(table, key))].map(
       async ([groupId, own]): Promise<Reply | undefined> => {
         const group = { kind: 'lone', commands: [[argv[0]!, ...own]] } as const;
-        const outcome = await askSlot(routed, groupId, 'read', group);
+        const outcome = await askSlot(queue, groupId, 'read', group);
         const reply = replyTo(outcome);
         if (reply.kind !== 'bulk') return reply;
         this.watched.push({ groupId, token: reply.bytes.toString('latin1'), keys: own });
@@ -200,14 +201,11 @@ function isSpread({ groupIds, watched }: Pick<Queued, 'groupIds' | 'watched'>): 
 
 type TransactionHost = UnitHost & Pick<SessionHost, 'keysMoved'>;
 
-/** The outcome that makes a transaction run as a unit: its keys are in several slots, or may be by now. */
-const MOVED: RouteOutcome = { kind: 'refused', why: 'moved' };
-
 /** Runs all commands on keys atomically, then the local ones. The replies are in the order of the commands. */
 export async function runQueued(
   host: TransactionHost,
   queued: Queued,
-  routed: RouterSession,
+  queue: SessionQueue,
   runLocal: (row: LocalRow, argv: Args) => Reply | Promise<Reply>,
   scriptUser: ScriptUserOf,
 ): Promise<Reply> {
@@ -218,9 +216,10 @@ export async function runQueued(
   });
   let replies: readonly Reply[] = [];
   if (onKeys.length + watched.length > 0) {
-    const atOnce = isSpread(queued) ? MOVED : await routeQueued(host, queued, onKeys, routed, scriptUser);
+    // A transaction runs as a unit if its keys are in several slots, or may be by now.
+    const atOnce = isSpread(queued) ? MOVED : await routeQueued(host, queued, onKeys, queue, scriptUser);
     const isMoved = atOnce.kind === 'refused' && atOnce.why === 'moved';
-    const outcome = isMoved ? await askUnit(host, routed, onKeys, scriptUser, watched) : atOnce;
+    const outcome = isMoved ? await askUnit(host, queue, onKeys, scriptUser, watched) : atOnce;
     if (outcome.kind === 'refused' && outcome.why === 'touched') return NULL_ARRAY;
     if (outcome.kind !== 'done') return replyTo(outcome);
     replies = outcome.replies;
@@ -239,7 +238,7 @@ async function routeQueued(
   host: TransactionHost,
   { groupIds, watched }: Queued,
   onKeys: readonly Asked[],
-  routed: Pick<RouterSession, 'execute'>,
+  queue: Pick<SessionQueue, 'execute'>,
   scriptUser: ScriptUserOf,
 ): Promise<RouteOutcome> {
   const [groupId] = [...groupIds, ...watched.map((one) => one.groupId)] as number[];
@@ -252,7 +251,7 @@ async function routeQueued(
     ...(users.some((user) => user !== undefined) && { users }),
     ...(watched.length > 0 && { watched }),
   };
-  const outcome = await askSlot(routed, groupId!, kind, group);
+  const outcome = await askSlot(queue, groupId!, kind, group);
   const [asked] = onKeys;
   if (outcome.kind === 'refused' && outcome.why === 'moved' && asked) host.keysMoved(groupId!, asked.table);
   return outcome;

@@ -8,7 +8,8 @@ import type { TableInfo } from '../../cluster/topology.js';
 import type { Request } from '../../commands/table.js';
 import { replyTo } from '../routing/answers.js';
 import { askUnit, type ScriptUserOf, type UnitHost } from '../routing/ask.js';
-import type { RouteOutcome, RouterSession, SlotWay } from '../routing/router.js';
+import type { RouteOutcome } from '../routing/route.js';
+import type { SessionQueue } from '../routing/session-queue.js';
 
 interface LinedUp {
   readonly table: TableInfo;
@@ -20,36 +21,36 @@ interface LinedUp {
 const TOGETHER_MAX = 64;
 
 export class UnitLine {
-  /** The newest unit, until it starts. `place`: the session's `end` token, which changes if any other request follows the unit. */
-  private last: { readonly commands: LinedUp[]; readonly place: object | undefined } | undefined;
+  /** The newest unit, until it starts. `hold`: the queue's `emptyHold` token, which changes if any other request follows the unit. */
+  private last: { readonly commands: LinedUp[]; readonly hold: object | undefined } | undefined;
 
   constructor(
     private readonly host: UnitHost,
-    private readonly routed: RouterSession,
+    private readonly queue: SessionQueue,
     private readonly scriptUser: ScriptUserOf,
   ) {}
 
   add(command: LinedUp): void {
     if (this.mayJoin(command)) return void this.last!.commands.push(command);
     const commands = [command];
-    void this.routed.apart((way) => {
+    void this.queue.runAlone(() => {
       if (this.last?.commands === commands) this.last = undefined;
-      return this.run(commands, way);
+      return this.run(commands);
     });
-    this.last = { commands, place: this.routed.end };
+    this.last = { commands, hold: this.queue.emptyHold };
   }
 
   /** Whether the command can join the waiting unit. They must share a table, because a unit looks up functions in one table only. */
   private mayJoin({ table }: LinedUp): boolean {
-    if (this.last === undefined || this.last.place !== this.routed.end) return false;
+    if (this.last === undefined || this.last.hold !== this.queue.emptyHold) return false;
     const { commands } = this.last;
     return commands.length < TOGETHER_MAX && commands[0]!.table.tableId === table.tableId;
   }
 
-  private async run(commands: readonly LinedUp[], way: SlotWay): Promise<void> {
-    const outcome = await askUnit(this.host, way, commands, this.scriptUser);
+  private async run(commands: readonly LinedUp[]): Promise<void> {
+    const outcome = await askUnit(this.host, this.queue.pastHold, commands, this.scriptUser);
     if (commands.length > 1 && isOfTheWhole(outcome, commands.length)) {
-      for (const one of commands) await this.run([one], way);
+      for (const one of commands) await this.run([one]);
       return;
     }
     commands.forEach(({ answer }, at) => {

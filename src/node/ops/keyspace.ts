@@ -15,6 +15,7 @@ import type { Reply } from '../../resp/reply.js';
 import { type ExpirySample, sampleExpiries } from '../../slot/state/expiry-sample.js';
 import type { Port } from '../clients/session.js';
 import type { Node } from '../node.js';
+import { SessionQueue } from '../routing/session-queue.js';
 
 const ASKED_EVERY_MS = 5000;
 /** Longest time that the first INFO waits for answers. */
@@ -74,7 +75,7 @@ export class Keyspace {
 
   private ask(node: Node, groupId: number): Promise<void> {
     return new Promise((resolve) => {
-      const session = node.router.session(`${node.incarnation}:keyspace`);
+      const session = new SessionQueue(node.router, `${node.incarnation}:keyspace`);
       session.execute(groupId, {
         kind: 'read',
         here: false,

@@ -6,7 +6,7 @@
  */
 
 import { error, type Reply } from '../../resp/reply.js';
-import type { RouteOutcome } from './router.js';
+import type { RouteOutcome } from './route.js';
 
 export const NOT_AUTHENTICATED = error('NOAUTH Authentication required.');
 export const WRONG_PASSWORD = error(

@@ -9,7 +9,9 @@ import { groupOfKey } from '../../slot/model/layout.js';
 import type { ScriptUser } from '../../slot/model/txn.js';
 import type { TopologyView } from '../world/topology.js';
 import { askSlot } from './ask-slot.js';
-import type { RouteOutcome, Router, SlotWay } from './router.js';
+import type { RouteOutcome } from './route.js';
+import type { Router } from './router.js';
+import type { RequestSender } from './session-queue.js';
 import { homeOf, type Watched } from './unit.js';
 
 /** One command of a unit. */
@@ -36,12 +38,12 @@ const AGAIN_MS = 20;
 /** Sends the unit once all earlier requests of the session are answered. The caller must hold later ones until this resolves. */
 export async function askUnit(
   host: UnitHost,
-  routed: SlotWay,
+  queue: RequestSender,
   asked: readonly Asked[],
   scriptUser: ScriptUserOf,
   watched: readonly Watched[] = [],
 ): Promise<RouteOutcome> {
-  await new Promise<void>((resolve) => routed.whenAnswered(resolve));
+  await new Promise<void>((resolve) => queue.whenAnswered(resolve));
   const { env, settings } = host.router;
   const untilMs = env.monotonicMs() + settings.noLeaderTimeoutMs;
   const onlyReads = !asked.some(({ request }) => isWrite(request.row));
@@ -52,7 +54,7 @@ export async function askUnit(
       ...one,
       table: host.topology().tableById(one.table.tableId) ?? one.table,
     }));
-    const outcome = await askHome(routed, now, scriptUser, watched, isNear);
+    const outcome = await askHome(queue, now, scriptUser, watched, isNear);
     const why = outcome.kind === 'refused' ? outcome.why : undefined;
     // A WATCH token is valid only in the slot that issued it, so keys that moved count as changed.
     if (why === 'moved' && watched.length > 0) return { kind: 'refused', why: 'touched' };
@@ -67,7 +69,7 @@ export async function askUnit(
 }
 
 function askHome(
-  routed: SlotWay,
+  queue: RequestSender,
   asked: readonly Asked[],
   scriptUser: ScriptUserOf,
   watched: readonly Watched[],
@@ -84,5 +86,5 @@ function askHome(
   const commands = asked.map(({ table: { tableId }, request: { row, argv } }) => {
     return { tableId, argv, user: scriptUser(row) };
   });
-  return askSlot(routed, home, 'write', { kind: 'unit', watched, commands });
+  return askSlot(queue, home, 'write', { kind: 'unit', watched, commands });
 }

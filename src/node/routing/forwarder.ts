@@ -16,11 +16,11 @@ import type { Group } from '../../slot/model/group.js';
 import type { Interval } from '../../slot/model/position.js';
 import type { AckAnswer, AckQuestion } from '../../slot/requests/acks.js';
 import type { Outcome, SlotRequest } from '../../slot/requests/request.js';
-import type { FollowedRequest, Tracer } from '../measures/tracer.js';
+import type { Tracer } from '../measures/tracer.js';
 import type { Asked } from './asked.js';
 import { BlockedCalls } from './blocked-calls.js';
 import { LargeReplies } from './large-replies.js';
-import { type ForwardOutcome, type Leadership, Outstanding } from './outstanding.js';
+import { type ForwardedRequest, type ForwardOutcome, type Leadership, Outstanding } from './outstanding.js';
 import { PeerRequests } from './peer-requests.js';
 import { readerNamed } from './session-name.js';
 import {
@@ -33,7 +33,7 @@ import {
   type WireRequest,
 } from './wire.js';
 
-export type { ForwardOutcome, Leadership } from './outstanding.js';
+export type { ForwardedRequest, ForwardOutcome, Leadership } from './outstanding.js';
 
 /** A node's verdict on whether a group has removed a member, and the term for which it holds. */
 export interface RemovalAnswer {
@@ -103,13 +103,7 @@ export class Forwarder {
     );
   }
 
-  send(
-    peer: NodeId,
-    groupId: number,
-    expectedTerm: number,
-    request: Omit<SlotRequest<Reply, Asked>, 'done'> & { readonly followed?: FollowedRequest | undefined },
-    done: (outcome: ForwardOutcome) => void,
-  ): void {
+  send(peer: NodeId, groupId: number, expectedTerm: number, request: ForwardedRequest): void {
     const requestId = ++this.nextRequestId;
     const message = encodeRequest({
       kind: 'execute',
@@ -126,8 +120,7 @@ export class Forwarder {
       trace: request.followed?.context,
     });
     // Registered first: a transport may answer within send.
-    const deadlineMs = request.deadlineMs + REPLY_GRACE_MS;
-    this.outstanding.add(requestId, { peer, isRead: request.kind === 'read', deadlineMs, done });
+    this.outstanding.add(requestId, { peer, deadlineMs: request.deadlineMs + REPLY_GRACE_MS, request });
     if (this.transport.send(peer, 'request', message)) return;
     this.outstanding.settle(requestId, { kind: 'refused', why: 'notLeader', leader: undefined });
   }

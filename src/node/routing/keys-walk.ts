@@ -8,7 +8,7 @@ import { words } from '../../bytes.js';
 import type { Args } from '../../commands/command.js';
 import { fromName } from '../../commands/names.js';
 import { ListInTheMaking } from '../../resp/packer.js';
-import type { RouteOutcome } from './router.js';
+import type { RouteOutcome } from './route.js';
 
 /** Keys looked at by one read: a millisecond or two of its slot's time. */
 const SLICE_KEYS = 1000;

@@ -12,8 +12,10 @@ import type { FairScheduler } from '../../resp/fair-scheduler.js';
 import { PartsReader } from '../../resp/packer.js';
 import type { Reply } from '../../resp/reply.js';
 import type { NodeId } from '../../rpc/transport.js';
-import type { Outcome, RefusalReason } from '../../slot/requests/request.js';
+import type { Outcome, RefusalReason, SlotRequest } from '../../slot/requests/request.js';
 import { StallTimeout } from '../../slot/requests/stall-timeout.js';
+import type { FollowedRequest } from '../measures/tracer.js';
+import type { Asked } from './asked.js';
 import { recognized } from './known-errors.js';
 
 export interface Leadership {
@@ -27,17 +29,23 @@ export type ForwardOutcome =
   | Exclude<Outcome<Reply>, { kind: 'refused' }>
   | { readonly kind: 'refused'; readonly why: RefusalReason; readonly leader: Leadership | undefined };
 
-export interface OutstandingRequest {
+/** A request of a session's queue (session-queue.ts) that goes to another node. */
+export interface ForwardedRequest extends Omit<SlotRequest<Reply, Asked>, 'done'> {
+  readonly followed?: FollowedRequest | undefined;
+  /** Called exactly once for each attempt. */
+  forwardingEnded(outcome: ForwardOutcome): void;
+}
+
+interface Attempt {
   readonly peer: NodeId;
-  readonly isRead: boolean;
   readonly deadlineMs: number;
-  done(outcome: ForwardOutcome): void;
+  readonly request: ForwardedRequest;
 }
 
 const SWEEP_MS = 250;
 
 export class Outstanding {
-  private readonly requests = new ChurnMap<number, OutstandingRequest>();
+  private readonly requests = new ChurnMap<number, Attempt>();
   /** Readers of the large replies that have arrived in part, by request id. */
   private readonly parts = new Map<number, PartsReader>();
   /** Reused for replies that arrive in one piece. */
@@ -57,30 +65,30 @@ export class Outstanding {
     return this.requests.size;
   }
 
-  add(requestId: number, request: OutstandingRequest): void {
-    this.requests.set(requestId, request);
+  add(requestId: number, attempt: Attempt): void {
+    this.requests.set(requestId, attempt);
     this.sweepLater();
   }
 
   /** The peer has answered, or the request never got there. */
   settle(requestId: number, outcome: ForwardOutcome): void {
-    const request = this.requests.get(requestId);
-    if (request === undefined) return;
-    this.answering.add(request.peer);
-    this.end(requestId, request, outcome);
+    const attempt = this.requests.get(requestId);
+    if (attempt === undefined) return;
+    this.answering.add(attempt.peer);
+    this.end(requestId, attempt, outcome);
   }
 
   peerDown(peer: NodeId): void {
-    for (const [requestId, request] of [...this.requests]) {
-      if (request.peer === peer) this.end(requestId, request, { kind: 'unknown' });
+    for (const [requestId, attempt] of [...this.requests]) {
+      if (attempt.peer === peer) this.end(requestId, attempt, { kind: 'unknown' });
     }
   }
 
   /** Decoded as it comes, so that the last part finds little left to do. */
   takePart(requestId: number, bytes: Buffer): void {
-    const request = this.requests.get(requestId);
-    if (request === undefined) return;
-    this.answering.add(request.peer);
+    const attempt = this.requests.get(requestId);
+    if (attempt === undefined) return;
+    this.answering.add(attempt.peer);
     const reader = this.parts.get(requestId) ?? new PartsReader();
     this.parts.set(requestId, reader);
     reader.next(bytes);
@@ -100,11 +108,11 @@ export class Outstanding {
     return recognized(reply);
   }
 
-  private end(requestId: number, request: OutstandingRequest, outcome: ForwardOutcome): void {
+  private end(requestId: number, attempt: Attempt, outcome: ForwardOutcome): void {
     this.requests.delete(requestId);
     this.parts.delete(requestId);
     // Spread the callbacks over turns of the event loop: ten thousand requests may end at once.
-    this.turns.runInOrder(() => request.done(outcome));
+    this.turns.runInOrder(() => attempt.request.forwardingEnded(outcome));
   }
 
   private timeoutOf(peer: NodeId): StallTimeout {
@@ -131,9 +139,9 @@ export class Outstanding {
     const late = [...this.requests].filter(
       ([, { peer, deadlineMs }]) => deadlineMs <= nowMs && this.timeoutOf(peer).limitMs(deadlineMs) <= nowMs,
     );
-    for (const [requestId, request] of late) {
+    for (const [requestId, attempt] of late) {
       const notDone: ForwardOutcome = { kind: 'refused', why: 'timeout', leader: undefined };
-      this.end(requestId, request, request.isRead ? notDone : { kind: 'unknown' });
+      this.end(requestId, attempt, attempt.request.kind === 'read' ? notDone : { kind: 'unknown' });
     }
   }
 }

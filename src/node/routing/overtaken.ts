@@ -18,12 +18,12 @@ export type Newest = Record<Ordered['kind'], number>;
 
 export const NONE: Readonly<Newest> = { read: 0, write: 0 };
 
-export function note(newest: Newest, { kind, sequence }: Ordered): void {
+function note(newest: Newest, { kind, sequence }: Ordered): void {
   newest[kind] = Math.max(newest[kind], sequence);
 }
 
-/** Whether a newer request has overtaken this one. A read that overtakes a read doesn't count. */
-export function isPassed({ kind, sequence }: Ordered, { read, write }: Newest): boolean {
+/** Whether a newer request has overtaken this one. Reads may overtake each other, as they may in a slot. */
+export function isOvertaken({ kind, sequence }: Ordered, { read, write }: Newest): boolean {
   return sequence < (kind === 'read' ? write : Math.max(read, write));
 }
 
@@ -45,12 +45,12 @@ export function overtaken<Request extends Ordered>(
       byKey.set(key, newest);
     }
   }
-  const isOvertaken = (request: Request): boolean => {
+  const isLate = (request: Request): boolean => {
     const keys = keysOf(request.group);
-    if (keys === undefined) return isPassed(request, all);
-    return [ofAnyKey, ...keys.map((key) => byKey.get(key) ?? NONE)].some((one) => isPassed(request, one));
+    if (keys === undefined) return isOvertaken(request, all);
+    return [ofAnyKey, ...keys.map((key) => byKey.get(key) ?? NONE)].some((one) => isOvertaken(request, one));
   };
-  return new Set(left.filter(isOvertaken));
+  return new Set(left.filter(isLate));
 }
 
 /** The keys of a request; undefined if it may touch any key of its slot, like a script or a command without keys. */

@@ -8,7 +8,7 @@ import { pushAll } from '../../lists.js';
 import type { Reply } from '../../resp/reply.js';
 import { intervalOf, type Slots } from '../../slot/model/layout.js';
 import { type Interval, isEmpty } from '../../slot/model/position.js';
-import type { RouteOutcome } from './router.js';
+import type { RouteOutcome } from './route.js';
 import { slotsWith } from './scan-road.js';
 
 interface Walk {

@@ -1,5 +1,8 @@
 /** What a session asks of a slot, and how that ends. */
 
+import type { TableInfo } from '../../cluster/topology.js';
+import type { Args, CommandRow } from '../../commands/command.js';
+import type { Request } from '../../commands/table.js';
 import type { Reply } from '../../resp/reply.js';
 import type { LogPlace } from '../../slot/apply/applier.js';
 import type { Interval } from '../../slot/model/position.js';
@@ -14,6 +17,8 @@ export type RouteOutcome =
   | { readonly kind: 'refused'; readonly why: RefusalReason | 'noLeader' }
   | { readonly kind: 'unknown' };
 
+export const MOVED: RouteOutcome = { kind: 'refused', why: 'moved' };
+
 export interface RouteRequest {
   readonly kind: 'read' | 'write';
   /** Try this node's own replica first, if it has one. For reads only. */
@@ -23,10 +28,34 @@ export interface RouteRequest {
   readonly waits?: number;
   /** The interval of keys that this node believes the slot to have; only for a table that has been split. */
   readonly meant?: Interval | undefined;
-  /** Routes the request again after it was refused because a split or merge moved its keys. Without this the client gets the refusal. */
-  anew?(done: RouteRequest['done']): void;
-  /** The request skips its session's hold, because the held requests wait for it: for example a retry through `anew`. */
-  readonly isAnew?: boolean;
+  /** With this the request follows its keys when a split or merge has moved them. Without it the outcome is `MOVED`. */
+  readonly command?: RoutedCommand;
+  /** The request skips its session's hold, because the held requests wait for it: for example one that stands for a rerouted command. */
+  readonly skipsHold?: boolean;
   /** `leader`: the node and term that the request was last sent to; undefined for a read that was answered synchronously. */
   done(outcome: RouteOutcome, leader?: Leadership): void;
+}
+
+/** A client's command, and the slot that it was sent to. */
+export interface RoutedCommand {
+  readonly sender: CommandSender;
+  readonly table: TableInfo;
+  readonly slot: number;
+  readonly row: CommandRow;
+  readonly argv: Args;
+  /** The deadline for following its keys; undefined if the command has not been rerouted yet. */
+  readonly untilMs: number | undefined;
+}
+
+/** Makes the requests for a rerouted command (clients/slot-requests.ts). Both ways skip the session's hold. */
+export interface CommandSender {
+  route(
+    table: TableInfo,
+    slot: number,
+    row: CommandRow,
+    argv: Args,
+    done: (outcome: RouteOutcome) => void,
+    untilMs: number,
+  ): void;
+  runAsUnit(table: TableInfo, request: Request): Promise<RouteOutcome>;
 }

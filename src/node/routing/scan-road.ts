@@ -20,7 +20,7 @@ import {
 } from '../../slot/model/position.js';
 import { firstCursorOf, isOfGroup } from '../../slot/state/cursors.js';
 import { replyTo } from './answers.js';
-import type { RouteOutcome } from './router.js';
+import type { RouteOutcome } from './route.js';
 
 const POSITIONS_PER_HASH = 4294967296;
 

@@ -18,7 +18,7 @@ import { isByRange, type Slots, slotOfKey } from '../../slot/model/layout.js';
 import type { Interval } from '../../slot/model/position.js';
 import { replyTo } from './answers.js';
 import { walkKeys } from './keys-walk.js';
-import type { RouteOutcome } from './router.js';
+import type { RouteOutcome } from './route.js';
 import { namesAsked, slotOfCursor, slotsWith } from './scan-road.js';
 
 export interface Part {

@@ -3,7 +3,7 @@ import type { Env } from '../../env.js';
 import { stepGroup } from '../../slot/model/group.js';
 import type { SlotEffects, Step } from '../../slot/model/steps.js';
 import { askSlot } from '../routing/ask-slot.js';
-import type { RouterSession } from '../routing/router.js';
+import type { SessionQueue } from '../routing/session-queue.js';
 
 /** Pause before a failed write is retried. */
 const AGAIN_MS = 200;
@@ -14,7 +14,7 @@ export class Finisher {
 
   constructor(
     private readonly env: Env,
-    private readonly session: () => RouterSession,
+    private readonly session: () => SessionQueue,
     /** Whether this node leads the home. If not, the next leader finds the unfinished units in the home's log. */
     private readonly leads: (home: number) => boolean,
     /** Whether the group was merged into another. A merge waits for all units, so nothing is left to deliver there. */

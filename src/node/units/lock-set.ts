@@ -11,7 +11,7 @@ import { keyOf } from '../../slot/model/keys.js';
 import type { Lock, LockMode } from '../../slot/model/lock-table.js';
 import { joined } from '../../slot/model/locks.js';
 import { keysOfStep, type LockStep, releaseStep } from '../../slot/model/steps.js';
-import type { RouteOutcome } from '../routing/router.js';
+import type { RouteOutcome } from '../routing/route.js';
 import type { LocksByGroup, Watched } from '../routing/unit.js';
 
 export type Failure = Exclude<RouteOutcome, { kind: 'done' }>;

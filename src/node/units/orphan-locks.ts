@@ -11,7 +11,8 @@ import { releaseStep, type Step } from '../../slot/model/steps.js';
 import type { Replicas } from '../replicas/replicas.js';
 import type { RestlessSlots } from '../replicas/restless-slots.js';
 import { askSlot } from '../routing/ask-slot.js';
-import type { RouteOutcome, RouterSession } from '../routing/router.js';
+import type { RouteOutcome } from '../routing/route.js';
+import type { SessionQueue } from '../routing/session-queue.js';
 import type { NodeSlot } from '../world/node-slot.js';
 import type { Finisher } from './finisher.js';
 
@@ -26,7 +27,7 @@ export class OrphanLocks {
     private readonly replicas: Pick<Replicas, 'get'>,
     private readonly restless: Pick<RestlessSlots, 'take' | 'keep'>,
     private readonly finisher: Finisher,
-    private readonly session: () => RouterSession,
+    private readonly session: () => SessionQueue,
     private readonly isUnderWay: (unit: string) => boolean,
     /** Whether the group was merged into another, which implies that it had no unit left to finish. */
     private readonly isGone: (groupId: number) => boolean,

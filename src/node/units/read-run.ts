@@ -10,7 +10,7 @@ import { keyInState, keyOf, parseRecordKey } from '../../slot/model/keys.js';
 import type { Lock } from '../../slot/model/lock-table.js';
 import type { SeenKeys, Step } from '../../slot/model/steps.js';
 import { isPageRow } from '../../slot/state/remote-rows.js';
-import type { RouteOutcome } from '../routing/router.js';
+import type { RouteOutcome } from '../routing/route.js';
 import type { LocksByGroup } from '../routing/unit.js';
 import { sliced } from './sliced.js';
 import { type Ran, UnitCommands } from './unit-commands.js';

@@ -14,7 +14,7 @@ import type { StateMachine } from '../../slot/model/machine.js';
 import type { CommitStep, SlotEffects, Step } from '../../slot/model/steps.js';
 import type { Notice } from '../../slot/model/txn.js';
 import type { Outcome } from '../../slot/requests/request.js';
-import type { RouteOutcome } from '../routing/router.js';
+import type { RouteOutcome } from '../routing/route.js';
 import { joinedLocks, type KeyOfGroup, type LocksByGroup, lockOf, type Unit } from '../routing/unit.js';
 import type { TopologyView } from '../world/topology.js';
 import { type Failure, LockSet } from './lock-set.js';

@@ -25,7 +25,9 @@ import type { Replicas } from '../replicas/replicas.js';
 import { askSlot } from '../routing/ask-slot.js';
 import type { Asked } from '../routing/asked.js';
 import type { LocalSlots } from '../routing/forwarder.js';
-import type { RouteOutcome, Router, RouterSession } from '../routing/router.js';
+import type { RouteOutcome } from '../routing/route.js';
+import type { Router } from '../routing/router.js';
+import { SessionQueue } from '../routing/session-queue.js';
 import { declaredLocks, joinedLocks, type LocksByGroup, type Unit } from '../routing/unit.js';
 import type { NodeSlot } from '../world/node-slot.js';
 import type { TopologyView } from '../world/topology.js';
@@ -91,9 +93,9 @@ export class Units implements LocalSlots {
 
   constructor(private readonly host: UnitsHost) {
     const { env, replicas, node } = host;
-    let own: RouterSession | undefined;
-    const session = (): RouterSession => {
-      own ??= node.router.session(`${node.incarnation}:units`);
+    let own: SessionQueue | undefined;
+    const session = (): SessionQueue => {
+      own ??= new SessionQueue(node.router, `${node.incarnation}:units`);
       return own;
     };
     const isGone = (groupId: number): boolean => node.topology().isGone(groupId);
@@ -311,7 +313,13 @@ export class Units implements LocalSlots {
     const id = `${home}.${term}.${node.incarnation}.${++this.runs}`;
     const { requestTimeoutMs } = node.router.settings;
     const nextDeadlineMs = (): number => env.monotonicMs() + requestTimeoutMs;
-    const asker = new UnitAsker(node.router.session(`unit:${id}`), slot, term, deadlineMs, nextDeadlineMs);
+    const asker = new UnitAsker(
+      new SessionQueue(node.router, `unit:${id}`),
+      slot,
+      term,
+      deadlineMs,
+      nextDeadlineMs,
+    );
     return {
       ...{ asker, env, machine: node.view.costs.around(machine) },
       ...{ id, home, topology, unit, locks, deadlineMs },
@@ -360,7 +368,7 @@ function isOfTheWhole(outcome: Outcome<Reply>, units: readonly AskedUnit[]): boo
 /** Sends one unit's requests to the slots. */
 class UnitAsker {
   constructor(
-    private readonly routed: RouterSession,
+    private readonly queue: SessionQueue,
     private readonly home: NodeSlot,
     private readonly term: number,
     private readonly deadlineMs: number,
@@ -377,7 +385,7 @@ class UnitAsker {
     // A large unit may be past its deadline by now. Each request still gets the usual timeout, as it would at any other slot.
     if (groupId === this.home.descriptor.groupId)
       return this.atHome(kind, group, Math.max(this.deadlineMs, this.nextDeadlineMs()), meant);
-    return askSlot(this.routed, groupId, kind, group, meant);
+    return askSlot(this.queue, groupId, kind, group, meant);
   }
 
   /** Sends a request to the local home replica, which refuses it outside the term in which the unit began. */
@@ -388,7 +396,7 @@ class UnitAsker {
     meant?: Interval,
   ): Promise<Parameters<SlotRequest<Reply>['done']>[0]> {
     const { home, term } = this;
-    const session = this.routed.name;
+    const session = this.queue.name;
     const replies = kind === 'read' ? home.serving.readNow(session, group, term, meant) : undefined;
     if (replies !== undefined) return Promise.resolve({ kind: 'done', replies });
     return new Promise((done) =>

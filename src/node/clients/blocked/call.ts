@@ -19,7 +19,8 @@ import type { NodeId } from '../../../rpc/transport.js';
 import { replyTo } from '../../routing/answers.js';
 import type { Blocked, BlockedCalls, UnblockedBy } from '../../routing/blocked-calls.js';
 import type { Leadership } from '../../routing/forwarder.js';
-import type { RouteOutcome, RouterSession } from '../../routing/router.js';
+import type { RouteOutcome } from '../../routing/route.js';
+import type { SessionQueue } from '../../routing/session-queue.js';
 
 const UNBLOCKED = error('UNBLOCKED client unblocked via CLIENT UNBLOCK');
 /** The longest delay that a timer accepts. */
@@ -37,7 +38,7 @@ export interface CallPart {
 export interface CallHost {
   readonly env: Pick<Env, 'after' | 'monotonicMs'>;
   readonly calls: BlockedCalls;
-  readonly routed: Pick<RouterSession, 'execute' | 'name'>;
+  readonly queue: Pick<SessionQueue, 'execute' | 'name'>;
   /** Removes the client from a leader's wait queue. */
   leave(leaderNodeId: NodeId, groupId: number, session: string, part: number): void;
   /** Cuts the call into parts again, after this group has refused it because its keys moved. */
@@ -91,8 +92,8 @@ export class BlockedCall implements Blocked {
   }
 
   begin(): void {
-    const { calls, env, routed } = this.host;
-    calls.add(routed.name, this);
+    const { calls, env, queue } = this.host;
+    calls.add(queue.name, this);
     if (this.options.timeoutMs < Number.POSITIVE_INFINITY)
       this.watch(env.monotonicMs() + this.options.timeoutMs);
     this.goOn();
@@ -171,7 +172,7 @@ export class BlockedCall implements Blocked {
     if (next === 'command' && runOverSlots !== undefined)
       return void runOverSlots().then((outcome) => this.answered(part, next, outcome));
     part.leaderNodeId = undefined;
-    this.host.routed.execute(groupId, {
+    this.host.queue.execute(groupId, {
       kind: next === 'look' ? 'read' : this.options.kind,
       here: false,
       group: { kind: 'lone', commands: [argv] },
@@ -226,7 +227,7 @@ export class BlockedCall implements Blocked {
     this.isOver = true;
     this.timer?.cancel();
     this.retry?.cancel();
-    this.host.calls.delete(this.host.routed.name);
+    this.host.calls.delete(this.host.queue.name);
     for (const part of this.parts) this.leave(part);
     const { unblocked } = this;
     this.answer(ending);
@@ -236,7 +237,7 @@ export class BlockedCall implements Blocked {
   private leave(part: Part): void {
     const { leaderNodeId, groupId, number } = part;
     part.leaderNodeId = undefined;
-    if (leaderNodeId !== undefined) this.host.leave(leaderNodeId, groupId, this.host.routed.name, number);
+    if (leaderNodeId !== undefined) this.host.leave(leaderNodeId, groupId, this.host.queue.name, number);
   }
 }
 

@@ -9,8 +9,9 @@ import { CROSS_SLOT, replyTo } from '../../routing/answers.js';
 import { askUnit } from '../../routing/ask.js';
 import { askSlot } from '../../routing/ask-slot.js';
 import type { UnblockedBy } from '../../routing/blocked-calls.js';
-import type { RouteOutcome, RouterSession } from '../../routing/router.js';
+import type { RouteOutcome } from '../../routing/route.js';
 import { nameOfReader } from '../../routing/session-name.js';
+import type { SessionQueue } from '../../routing/session-queue.js';
 import { type Asking, denialOf } from '../permission.js';
 import type { SessionHost } from '../session-host.js';
 import type { Client, SlotRequests } from '../slot-requests.js';
@@ -20,7 +21,7 @@ import { firstPart, partsOf } from './parts.js';
 export interface ClientPlace extends Asking {
   readonly host: SessionHost;
   readonly port: 'plain' | 'cluster';
-  readonly routed: RouterSession;
+  readonly queue: SessionQueue;
   readonly slots: Pick<SlotRequests, 'planIn'>;
   readonly scriptUser: Client['scriptUser'];
 }
@@ -64,11 +65,11 @@ export class BlockedClient {
   }
 
   private ask(key: Buffer, argv: Args): Promise<RouteOutcome> {
-    const { current, routed } = this.place;
+    const { current, queue } = this.place;
     const table = current.info;
     if (table === undefined) return Promise.resolve({ kind: 'refused', why: 'noLeader' });
     const group = { kind: 'lone', commands: [argv] } as const;
-    return askSlot(routed, groupOfKey(table, key), 'read', group);
+    return askSlot(queue, groupOfKey(table, key), 'read', group);
   }
 
   private wait(request: Request, timeoutMs: number, answer: Answer): void {
@@ -78,10 +79,10 @@ export class BlockedClient {
     const refusal = this.refusalOf(request);
     if (refusal !== undefined) return answer(refusal);
     const parts = partsOf(request, table);
-    const { routed, scriptUser } = this.place;
+    const { queue, scriptUser } = this.place;
     const runOverSlots =
       parts === undefined
-        ? () => askUnit(this.place.host, routed, [{ table, request }], scriptUser)
+        ? () => askUnit(this.place.host, queue, [{ table, request }], scriptUser)
         : undefined;
     const kind = isWrite(request.row) ? 'write' : 'read';
     const options = { tableId: table.tableId, kind, timeoutMs, runOverSlots } as const;
@@ -152,7 +153,7 @@ export class BlockedClient {
     return {
       env,
       calls: forwarder.blocked,
-      routed: this.place.routed,
+      queue: this.place.queue,
       leave(leaderNodeId, groupId, session, part) {
         if (leaderNodeId === nodeId) local.leave(groupId, session, part);
         else forwarder.leave(leaderNodeId, groupId, session, part);

@@ -1,0 +1,67 @@
+/** Commands that a changed slot sent back: whatever comes back again, each is answered, in the order in which they came. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { TableInfo } from '../../src/cluster/topology.js';
+import type { Args, CommandRow } from '../../src/commands/command.js';
+import { gate, isWrite, type Request } from '../../src/commands/table.js';
+import type { CommandSender, RouteOutcome } from '../../src/node/routing/route.js';
+import { slotOfKey } from '../../src/slot/model/layout.js';
+import { Fleet } from './fleet.js';
+import { table } from './session-world.js';
+
+const [before, now] = [table(0, 'default', 1), table(0, 'default', 2)];
+const keys = Array.from({ length: 20 }, (_, at) => `key${at}`);
+const [left, right] = [0, 1].map((slot) => keys.find((key) => slotOfKey(now, Buffer.from(key)) === slot)!);
+
+/** A client whose node sends by the table of one slot, and reroutes by the table of two. Node 2 leads both. */
+class Client implements CommandSender {
+  readonly fleet = new Fleet();
+  readonly answered: string[] = [];
+
+  constructor() {
+    this.fleet.table = now;
+    for (const { groupId } of now.groups) this.fleet.leads(2, 1, groupId);
+  }
+
+  send(words: string): void {
+    const { row, argv } = gate(words.split(' ').map((word) => Buffer.from(word))) as Request;
+    this.route(before, 0, row, argv, ({ kind }) => this.answered.push(`${row.name} ${kind}`));
+  }
+
+  route(
+    to: TableInfo,
+    slot: number,
+    row: CommandRow,
+    argv: Args,
+    done: (outcome: RouteOutcome) => void,
+    untilMs?: number,
+  ): void {
+    this.fleet.session.add(to.groups[slot]!.groupId, {
+      kind: isWrite(row) ? 'write' : 'read',
+      here: false,
+      group: { kind: 'lone', commands: [argv] },
+      command: { sender: this, table: to, slot, row, argv, untilMs },
+      skipsHold: untilMs !== undefined,
+      done,
+    });
+  }
+
+  async runAsUnit(): Promise<RouteOutcome> {
+    return { kind: 'done', replies: [] };
+  }
+}
+
+test('a command whose keys were parted waits for one before it, also when that one comes back again', async () => {
+  const client = new Client();
+  const { fleet } = client;
+  for (const words of [`SET ${left} 1`, `RENAME ${left} ${right}`, `GET ${right}`]) client.send(words);
+  for (const sent of fleet.sent.slice()) fleet.refused(sent, 'moved');
+  fleet.refused(fleet.sent[3]!, 'moved');
+  await fleet.clock.pass(100);
+  assert.deepEqual(fleet.sentWords.slice(3), [`2: SET ${left} 1`, `2: SET ${left} 1`]);
+  assert.deepEqual(client.answered, []);
+  fleet.done(fleet.sent[4]!);
+  await fleet.clock.pass(100);
+  fleet.done(fleet.sent[5]!);
+  assert.deepEqual(client.answered, ['set done', 'rename done', 'get done']);
+});
