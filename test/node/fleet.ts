@@ -15,6 +15,7 @@ import { decodeRequest, encodeReplyMessage, type WireRequest } from '../../src/n
 import { encodeReply } from '../../src/resp/encoder.js';
 import { bulk, type Reply } from '../../src/resp/reply.js';
 import { ReplyWriter } from '../../src/resp/writer.js';
+import type { LogPlace } from '../../src/slot/apply/applier.js';
 import type { AckQuestion } from '../../src/slot/requests/acks.js';
 import type { RefusalReason, SlotRequest } from '../../src/slot/requests/request.js';
 import { VirtualClock } from '../pm/virtual-env.js';
@@ -138,11 +139,13 @@ export class Fleet {
     return this.sent.map(({ peer, words }) => `${peer}: ${words}`);
   }
 
-  done(one: Sent, text = 'ok'): void {
+  done(one: Sent, text = 'ok', at?: LogPlace): void {
     const writer = new ReplyWriter();
     encodeReply(bulk(text), 'peer', writer);
     const { requestId } = one.request;
-    this.forwarder.onReply(encodeReplyMessage({ kind: 'done', requestId, replies: [writer.take()] }));
+    this.forwarder.onReply(
+      encodeReplyMessage({ kind: 'done', requestId, replies: [writer.take()], ...(at && { at }) }),
+    );
   }
 
   refused(one: Sent, why: RefusalReason, leader: Leadership = { nodeId: 0, term: 0 }): void {

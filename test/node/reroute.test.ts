@@ -65,3 +65,21 @@ test('a command whose keys were parted waits for one before it, also when that o
   fleet.done(fleet.sent[5]!);
   assert.deepEqual(client.answered, ['set done', 'rename done', 'get done']);
 });
+
+test('WAIT looks for a rerouted write in the log of its new slot, and for earlier writes where they were made', () => {
+  const client = new Client();
+  const { fleet } = client;
+  const [first, second] = [
+    { index: 900, term: 4 },
+    { index: 7, term: 5 },
+  ];
+  client.send(`SET ${left} 1`);
+  client.send(`SET ${right} 1`);
+  fleet.done(fleet.sent[0]!, 'ok', first);
+  fleet.refused(fleet.sent[1]!, 'moved');
+  fleet.done(fleet.sent[2]!, 'ok', second);
+  assert.deepEqual(Object.fromEntries(fleet.session.writes), {
+    [now.groups[0]!.groupId]: first,
+    [now.groups[1]!.groupId]: second,
+  });
+});

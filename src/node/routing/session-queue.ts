@@ -396,7 +396,9 @@ export class SessionQueue {
   private answer(request: QueuedRequest, outcome: RouteOutcome): void {
     const wasRerouted = request.state === 'rerouted';
     request.enter('answered');
-    if (outcome.kind === 'done' && outcome.at !== undefined) this.wrote(request.groupId, outcome.at);
+    // A rerouted write stands in another group's log, where its stand-in has recorded it.
+    if (outcome.kind === 'done' && outcome.at !== undefined && !wasRerouted)
+      this.wrote(request.groupId, outcome.at);
     request.followed?.ended(outcome.kind);
     request.source.done(outcome, request.leader);
     if (request.isStandIn && !wasRerouted && --this.standIns === 0) this.reroute();
