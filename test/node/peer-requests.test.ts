@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { PeerRequests } from '../../src/node/routing/peer-requests.js';
 
 const PEER = 2;
+const MESSAGE_BYTES = 100_000;
 
 interface Asked {
   readonly session: string;
@@ -13,6 +14,7 @@ interface Asked {
 
 class Peer {
   readonly done: string[] = [];
+  readonly refused: string[] = [];
   hasRoom = true;
   /** In this turn of the event loop. */
   left = Number.POSITIVE_INFINITY;
@@ -24,13 +26,14 @@ class Peer {
       this.left--;
     },
     () => this.hasRoom,
+    10 * MESSAGE_BYTES,
   );
 
   /** `read`s and `write`s as "session name". */
   ask(access: Asked['access'], ...requests: readonly string[]): void {
     for (const request of requests) {
       const [session, name] = request.split(' ') as [string, string];
-      this.requests.add(PEER, { session, access, name });
+      if (!this.requests.add(PEER, { session, access, name }, MESSAGE_BYTES)) this.refused.push(name);
     }
   }
 
@@ -66,4 +69,17 @@ test('where there is room and only no time, all is done in the order in which it
   peer.ask('read', 'c 6');
   peer.turns(2);
   assert.deepEqual(peer.done, ['1', '2', '3', '4', '5', '6']);
+});
+
+test('a peer that takes no replies has only so much waiting: more is refused, other peers are not, and room comes back', () => {
+  const peer = new Peer();
+  peer.hasRoom = false;
+  for (let count = 1; count <= 12; count++) peer.ask('read', `a ${count}`);
+  assert.deepEqual(peer.refused, ['11', '12']);
+  assert.ok(peer.requests.add(PEER + 1, { session: 'b', access: 'read', name: 'other' }, MESSAGE_BYTES));
+  peer.hasRoom = true;
+  peer.requests.goOn();
+  peer.turns(100);
+  peer.ask('read', 'a 13');
+  assert.equal(peer.done.join(' '), '1 2 3 4 5 6 7 8 9 10 other 13');
 });

@@ -198,7 +198,8 @@ export class Forwarder {
     }
     if (request.kind === 'acks') return this.answerAcks(from, request);
     if (request.kind === 'leave') return this.local.leave(groupId, request.session, request.part);
-    this.requests.add(from, request);
+    if (this.requests.add(from, request, message.length)) return;
+    this.reply(from, this.wireReply(requestId, groupId, { kind: 'refused', why: 'busy' }));
   }
 
   onReply(message: Buffer, from: NodeId = 0): void {

@@ -8,12 +8,20 @@ import { Queue } from '../../queue.js';
 import type { FairScheduler } from '../../resp/fair-scheduler.js';
 import type { NodeId } from '../../rpc/transport.js';
 
-interface Asked {
+/**
+ * Memory that one peer's waiting requests may hold; further ones are refused. The peer's own limits don't bound it: a peer that stops taking
+ * replies gives up on its requests after their timeout, and its clients send more.
+ */
+const WAITING_BYTES_MAX = 268_435_456;
+/** About what the objects of a decoded request take, besides its message. */
+const REQUEST_OVERHEAD_BYTES = 512;
+
+interface SessionRequest {
   readonly session: string;
   readonly access: 'read' | 'write';
 }
 
-export class PeerRequests<Request extends Asked> {
+export class PeerRequests<Request extends SessionRequest> {
   private readonly queues = new Map<NodeId, PeerQueue<Request>>();
   private isDue = false;
 
@@ -21,17 +29,24 @@ export class PeerRequests<Request extends Asked> {
     private readonly turns: Pick<FairScheduler, 'defer' | 'isTimeUp'>,
     private readonly execute: (from: NodeId, request: Request) => void,
     private readonly hasRoom: (from: NodeId) => boolean,
+    private readonly waitingBytesMax = WAITING_BYTES_MAX,
   ) {}
 
-  add(from: NodeId, request: Request): void {
+  /** Runs or queues a request that came in a message of this size. False: the peer's queue is full, and the request must be refused. */
+  add(from: NodeId, request: Request, messageBytes: number): boolean {
     let queue = this.queues.get(from);
     if (queue === undefined) {
-      if (this.hasRoom(from) && !this.turns.isTimeUp()) return this.execute(from, request);
+      if (this.hasRoom(from) && !this.turns.isTimeUp()) {
+        this.execute(from, request);
+        return true;
+      }
       queue = new PeerQueue();
       this.queues.set(from, queue);
     }
-    queue.add(request);
+    if (queue.bytes >= this.waitingBytesMax) return false;
+    queue.add(request, messageBytes + REQUEST_OVERHEAD_BYTES);
     this.goOn();
+    return true;
   }
 
   /** Schedules a run if any request may go on. Also to be called when a peer's replies have drained. */
@@ -58,12 +73,13 @@ export class PeerRequests<Request extends Asked> {
 }
 
 /** One peer's waiting requests. Invariant: the requests of a session leave in the order in which they came. */
-class PeerQueue<Request extends Asked> {
-  private readonly writes = new Queue<Placed<Request>>();
-  private readonly others = new Queue<Placed<Request>>();
+class PeerQueue<Request extends SessionRequest> {
+  private readonly writes = new Queue<Waiting<Request>>();
+  private readonly others = new Queue<Waiting<Request>>();
   /** Number of requests that each session has in `others`. */
   private readonly sessions = new Map<string, number>();
   private added = 0;
+  bytes = 0;
 
   get isEmpty(): boolean {
     return this.writes.length + this.others.length === 0;
@@ -73,19 +89,22 @@ class PeerQueue<Request extends Asked> {
     return this.writes.length > 0 || (hasRoom && this.others.length > 0);
   }
 
-  add(request: Request): void {
+  add(request: Request, bytes: number): void {
     const { access, session } = request;
     const before = this.sessions.get(session) ?? 0;
-    const at = this.added++;
-    if (access === 'write' && before === 0) return this.writes.push({ at, request });
+    const entry = { arrival: this.added++, bytes, request };
+    this.bytes += bytes;
+    if (access === 'write' && before === 0) return this.writes.push(entry);
     this.sessions.set(session, before + 1);
-    this.others.push({ at, request });
+    this.others.push(entry);
   }
 
   /** Takes the oldest request that may run. */
   next(hasRoom: boolean): Request {
-    if (!hasRoom || placeOf(this.writes) < placeOf(this.others)) return this.writes.shift()!.request;
-    const { request } = this.others.shift()!;
+    const isWrite = !hasRoom || firstArrival(this.writes) < firstArrival(this.others);
+    const { request, bytes } = (isWrite ? this.writes : this.others).shift()!;
+    this.bytes -= bytes;
+    if (isWrite) return request;
     const left = this.sessions.get(request.session)! - 1;
     if (left > 0) this.sessions.set(request.session, left);
     else this.sessions.delete(request.session);
@@ -93,12 +112,13 @@ class PeerQueue<Request extends Asked> {
   }
 }
 
-interface Placed<Request> {
+interface Waiting<Request> {
   /** Position in the order of arrival. */
-  readonly at: number;
+  readonly arrival: number;
+  readonly bytes: number;
   readonly request: Request;
 }
 
-function placeOf({ first }: Queue<Placed<unknown>>): number {
-  return first?.at ?? Number.POSITIVE_INFINITY;
+function firstArrival({ first }: Queue<Waiting<unknown>>): number {
+  return first?.arrival ?? Number.POSITIVE_INFINITY;
 }
