@@ -113,12 +113,7 @@ function movedAsAsked(args: Args): readonly Part[] {
   return moved(isWord(args[4]!, 'left') ? 'lpush' : 'rpush', isWord(args[3]!, 'left') ? 'lpop' : 'rpop');
 }
 
-/** Before a command runs; undefined: nobody wants to hear what it does to keys. A script's own commands tell it for themselves. */
-export function followed({ group }: CommandRow, txn: Txn): ReturnType<Txn['followChanges']> {
-  return group === 'scripting' ? undefined : txn.followChanges();
-}
-
-/** Once it has run. */
+/** Publishes the events of a command that has run and made these changes. */
 export function tellEvents(
   { name }: CommandRow,
   txn: Txn,

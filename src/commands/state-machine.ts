@@ -26,7 +26,7 @@ import {
 import { scriptsAs } from './acl/as-user.js';
 import { type Args, CommandError } from './command.js';
 import { FOREIGN_KEYS, INTERNAL_ERROR } from './errors.js';
-import { followed, tellEvents } from './key-events.js';
+import { tellEvents } from './key-events.js';
 import type { ScriptEngine } from './scripts/script-engine.js';
 import { applyStep, readStep } from './steps.js';
 import { catalogue, findRow, gate, isRead, isWrite, type Request, refusal } from './table.js';
@@ -127,7 +127,8 @@ function apply(txn: Txn, argv: Args, ctx: WriteContext, scripts: ScriptEngine): 
   const refused = refusal(request);
   if (refused !== undefined) return { reply: refused, failed: true };
   try {
-    const changes = followed(row, txn);
+    // undefined: no client follows keys. A script's own commands publish their events themselves.
+    const changes = row.group === 'scripting' ? undefined : txn.followChanges();
     const reply = isWrite(row) ? row.write(txn, argv, ctx, scripts) : row.read(txn, argv, ctx, scripts);
     if (changes !== undefined) tellEvents(row, txn, argv, ctx.nowMs, changes());
     return { reply, failed: false };

@@ -130,8 +130,9 @@ export class Node implements SessionHost {
       unsentBytes: (to, name) => this.transport?.unsentBytes(to, name) ?? 0,
     };
     this.units = new Units({ env, replicas, machine: stateMachine, node: this, fatal: world.fatal });
+    replicas.units = this.units;
     const tracer = Tracer.of(world, () => this.topologyView.featureLevel);
-    this.forwarder = new Forwarder(env, lane, this.units, settings.router.requestTimeoutMs, tracer);
+    this.forwarder = new Forwarder(env, lane, replicas, settings.router.requestTimeoutMs, tracer);
     this.channels = new Channels(env, lane, this, view.settings);
     this.heartbeats = new HeartbeatContent(env, replicas, world.slowness);
     this.nodeHeartbeat = new NodeHeartbeat(env, settings.nodeHeartbeat, {
@@ -160,14 +161,14 @@ export class Node implements SessionHost {
         if (this.placementUp) this.placement?.report(report);
       },
     });
-    const { leaders, forwarder, reporter, units, channels, heartbeats, nodeHeartbeat } = this;
+    const { leaders, forwarder, reporter, channels, heartbeats, nodeHeartbeat } = this;
     const codec = createCodec({ encodeEntries, decodeEntries });
     this.receivers = { channels, forwarder, heartbeats, nodeHeartbeat, replicas, snapshots, codec };
     const parts = { env, replicas, node: this, leaders, forwarder, reporter };
     this.diskWatch = new DiskWatch({ ...parts, binlog, checkpointer, fatal: world.fatal });
     this.membershipReconciler = new MembershipReconciler(parts);
     this.databases = new NewDatabases(env, settings.databases, this);
-    this.router = new Router(env, this, units, forwarder, leaders, settings.router, tracer);
+    this.router = new Router(env, this, replicas, forwarder, leaders, settings.router, tracer);
   }
 
   /** Opens the node's data and starts all parts. Rejects with a message for the operator. */

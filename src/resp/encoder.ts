@@ -103,7 +103,6 @@ export function encodeReply(reply: Reply, dialect: Dialect, out: ReplySink): voi
 
 /** Estimates the encoded size of a reply; never too low for a large one. Cheap. */
 export function replyBytes(reply: Reply): number {
-  if (isPacked(reply)) return FRAME_BYTES + reply.bytes;
   switch (reply.kind) {
     case 'simple':
     case 'error':
@@ -116,10 +115,11 @@ export function replyBytes(reply: Reply): number {
     case 'array':
     case 'set':
     case 'push':
-      return sumBytes(reply.items);
+      return isPacked(reply) ? FRAME_BYTES + reply.bytes : sumBytes(reply.items);
     case 'map':
     case 'pairs':
     case 'keyed': {
+      if (isPacked(reply)) return FRAME_BYTES + reply.bytes;
       let total = FRAME_BYTES;
       for (const [first, second] of reply.entries)
         total += FRAME_BYTES + replyBytes(first) + replyBytes(second);

@@ -19,7 +19,8 @@ import type { ReplyWriter } from './writer.js';
 export class Outgoing {
   bytesSent = 0;
   private readonly replies: ReplyQueue;
-  private readonly unread: UnreadAllowance;
+  /** undefined while the client reads: it may then leave `replyBytesSoft` unread. */
+  private unread: UnreadAllowance | undefined;
   /** Bytes waiting here that are already counted in the server's total. */
   private heldBytes = 0;
 
@@ -30,7 +31,6 @@ export class Outgoing {
     private readonly turns: Pick<FairScheduler, 'held' | 'isTimeUp' | 'unread'>,
   ) {
     this.replies = new ReplyQueue(limits.replyBytesFirst);
-    this.unread = new UnreadAllowance(limits, turns.unread);
   }
 
   /** Requests whose replies have not been handed to the stream. */
@@ -61,11 +61,13 @@ export class Outgoing {
   /** Whether another request may be taken up. */
   get hasRoom(): boolean {
     const { length, argumentsInFlight, expectedBytes, nextBytes } = this.replies;
+    const { unreadBytes } = this;
     return (
       length < this.limits.requestsInFlightMax &&
       argumentsInFlight <= this.limits.argumentsInFlightMax &&
       expectedBytes <= this.limits.replyBytesExpectedMax &&
-      this.unread.admits(this.unreadBytes, expectedBytes + nextBytes)
+      (unreadBytes <= this.limits.replyBytesSoft ||
+        this.unread?.admits(unreadBytes, expectedBytes + nextBytes) === true)
     );
   }
 
@@ -108,7 +110,10 @@ export class Outgoing {
 
   /** After a flush: true when the turn ended before everything was written that the client would take. */
   get mayWrite(): boolean {
-    return this.replies.ready && this.stream.unsentBytes <= this.unread.allowedBytes;
+    return (
+      this.replies.ready &&
+      this.stream.unsentBytes <= (this.unread?.allowedBytes ?? this.limits.replyBytesSoft)
+    );
   }
 
   private writeStep(): void {
@@ -120,22 +125,28 @@ export class Outgoing {
 
   /** Called when a request waits for room: `stuck` follows if the client doesn't make any by reading. */
   watch(): void {
-    if (this.stream.unsentBytes > 0) this.stream.watch(this.unread.silenceMs);
+    if (this.stream.unsentBytes > 0) this.stream.watch(this.allowance().silenceMs);
   }
 
   /** The client has taken nothing for a while. False when it can't be allowed more. */
   stuck(): boolean {
-    return this.unread.grow();
+    return this.allowance().grow();
   }
 
   drained(): void {
-    this.unread.reset();
+    this.unread?.reset();
+    this.unread = undefined;
+  }
+
+  private allowance(): UnreadAllowance {
+    this.unread ??= new UnreadAllowance(this.limits, this.turns.unread);
+    return this.unread;
   }
 
   clear(): void {
     this.replies.clear();
     this.reportHeld();
-    this.unread.reset();
+    this.drained();
   }
 
   /** Reports the waiting bytes to the server's total. Pushed messages are left out: clients share them, and they have a bound of their own. */

@@ -9,7 +9,7 @@
 
 import { InvariantError } from '../assert.js';
 import { type Args, CommandError } from '../commands/command.js';
-import { followed, tellEvents } from '../commands/key-events.js';
+import { tellEvents } from '../commands/key-events.js';
 import type { ScriptEngine, ScriptPlace } from '../commands/scripts/script-engine.js';
 import { findRow, gate, isRead, isWrite, mayReplicate, type Request, refusal } from '../commands/table.js';
 import { pushAll } from '../lists.js';
@@ -89,7 +89,7 @@ export class CommandCalls implements Surroundings {
     return this.answered(
       request.keys,
       () => {
-        const changes = followed(row, view);
+        const changes = view.followChanges();
         const reply = row.write(view, argv, context, engine);
         if (changes !== undefined) tellEvents(row, view, argv, context.nowMs, changes());
         return reply;

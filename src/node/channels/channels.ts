@@ -53,6 +53,8 @@ export class Channels {
   readonly here = new Subscriptions();
   /** Keys of which this node's clients keep copies. */
   readonly copies: Copies;
+  /** Whether changes of keys must be recorded: key events are on, or a client of some node tracks a prefix. Read for each entry. */
+  keysAreFollowed: boolean;
   /** Nodes that still have to be informed that their clients' copies may be old. */
   private readonly owed = new Set<NodeId>();
   /** Topics of other nodes' clients. */
@@ -73,7 +75,9 @@ export class Channels {
   ) {
     this.copies = new Copies(settings);
     this.events = settings.keyEvents;
+    this.keysAreFollowed = this.events.isOn;
     this.events.onChosen = () => {
+      this.updateFollowed();
       this.chosenAtMs = Math.max(Math.floor(env.wallMs()), this.chosenAtMs + 1);
       for (const peer of this.peers) this.tellClasses(peer);
     };
@@ -106,10 +110,10 @@ export class Channels {
     return counts instanceof Promise ? counts.then(([count]) => count!) : own;
   }
 
-  get keysAreFollowed(): boolean {
-    if (this.events.isOn || this.here.topics.prefixes.size > 0) return true;
-    for (const topics of this.elsewhere.values()) if (topics.prefixes.size > 0) return true;
-    return false;
+  /** Must be called after each change of the classes of events, and of any node's topics. */
+  private updateFollowed(): void {
+    const all = [this.here.topics, ...this.elsewhere.values()];
+    this.keysAreFollowed = this.events.isOn || all.some(({ prefixes }) => prefixes.size > 0);
   }
 
   /** Called when keys that clients have read on a replica of this node were changed there. */
@@ -197,6 +201,7 @@ export class Channels {
   topologyChanged(nodes: readonly { readonly nodeId: NodeId }[]): void {
     const nodeIds = new Set(nodes.map(({ nodeId }) => nodeId));
     for (const known of this.elsewhere.keys()) if (!nodeIds.has(known)) this.elsewhere.delete(known);
+    this.updateFollowed();
     if (this.isTalking || this.node.topology().featureLevel < CHANNELS_LEVEL) return;
     this.isTalking = true;
     for (const peer of this.peers) this.greet(peer);
@@ -246,6 +251,7 @@ export class Channels {
         if (frame.atMs <= this.chosenAtMs) break;
         this.chosenAtMs = frame.atMs;
         this.events.adopt(frame.letters);
+        this.updateFollowed();
         break;
       case 'counts':
         this.tally.answered(from, frame.id, frame.counts);
@@ -262,6 +268,7 @@ export class Channels {
       if (isAdded) topics.add(topic);
       else topics.delete(topic);
     }
+    this.updateFollowed();
   }
 
   private listening(isFor: (topics: Topics) => boolean): readonly NodeId[] {
@@ -275,7 +282,9 @@ export class Channels {
     isAdded: boolean,
     isChange: (topic: Topic) => boolean,
   ): TopicChange[] {
-    return topics.filter(isChange).map((topic) => ({ topic, isAdded }));
+    const changed = topics.filter(isChange);
+    this.updateFollowed();
+    return changed.map((topic) => ({ topic, isAdded }));
   }
 
   /** Encodes a frame once, and returns a function that sends it to a node. */

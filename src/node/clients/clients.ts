@@ -13,7 +13,8 @@ export class Clients implements ClientsView {
   private readonly connected = new Map<number, ClientFacts>();
 
   constructor(
-    private readonly env: Pick<Env, 'after' | 'latelyMs' | 'monotonicMs' | 'wallMs'>,
+    /** The clock that all clients' timestamps use. */
+    readonly env: Pick<Env, 'after' | 'latelyMs' | 'monotonicMs' | 'wallMs'>,
     settings: { readonly timeout: number },
     monitorsChanged: () => void = () => {},
   ) {
@@ -22,11 +23,6 @@ export class Clients implements ClientsView {
     });
     this.idle = new IdleClients(env, settings, () => this.served());
     this.monitors = new Monitors(() => env.wallMs(), monitorsChanged);
-  }
-
-  /** A recent reading of the clock that all clients' timestamps use. */
-  latelyMs(): number {
-    return this.env.latelyMs();
   }
 
   add(client: ClientFacts): void {

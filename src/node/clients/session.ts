@@ -59,7 +59,7 @@ export class ClientSession implements Session, RequestHandler {
     readonly connection: Connection,
     readonly port: Port,
   ) {
-    this.connectedAtMs = host.view.clients.latelyMs();
+    this.connectedAtMs = host.view.clients.env.latelyMs();
     this.transaction = new Transaction(() => this.slots.maySpread);
     this.lastRequestAtMs = this.connectedAtMs;
     const permissionChanged = (): void => {
@@ -80,7 +80,7 @@ export class ClientSession implements Session, RequestHandler {
     if (request.kind === 'refused') return this.refuse(request.row, request.reply, answer);
     const { row } = request;
     this.lastCommand = row.name;
-    this.lastRequestAtMs = this.host.view.clients.latelyMs();
+    this.lastRequestAtMs = this.host.view.clients.env.latelyMs();
     let isCounted = false;
     for (let left = this.standing & gatesOf(row); left !== 0; left = withoutFirst(left)) {
       const { kind, pass } = firstOf(left);
@@ -125,7 +125,7 @@ export class ClientSession implements Session, RequestHandler {
   /** Wraps `answer`, so that the command counts as a call in the statistics. EXEC is shown with the commands that it runs. */
   counted(request: Request, answer: Answer): Answer {
     const { transaction, lastRequestAtMs } = this;
-    const shown = transaction.isOpen ? transaction.shown(request) : request.argv;
+    const shown = request.row.inTransaction === 'runs' ? transaction.shown(request) : request.argv;
     return this.host.view.commandStats.called(request.row, answer, shown, this, lastRequestAtMs);
   }
 
@@ -265,6 +265,6 @@ export class ClientSession implements Session, RequestHandler {
   }
 
   describe(asking: Args): string {
-    return clientLine(this, this.host.view.clients.latelyMs(), asking);
+    return clientLine(this, this.host.view.clients.env.latelyMs(), asking);
   }
 }

@@ -95,9 +95,9 @@ export class Transaction {
    * An EXEC with what it runs, for the slow log: a transaction takes its time as a whole. One of a single command is shown as that
    * command.
    */
-  shown({ row, argv }: Request): Args {
+  shown({ argv }: Request): Args {
     const { requests } = this;
-    if (requests === undefined || requests.length === 0 || row.inTransaction !== 'runs') return argv;
+    if (requests === undefined || requests.length === 0) return argv;
     const lines = requests.slice(0, SHOWN_MAX).map((one) => withoutSecrets(one.row.name, one.argv));
     return lines.length === 1 ? lines[0]! : [argv[0]!, ...lines.map(lineOf)];
   }

@@ -54,6 +54,7 @@ export class Outbox {
 
   /** Sends the collected messages. */
   flush(): void {
+    if (this.waiting.length === 0) return;
     for (const letters of this.waiting) {
       letters.isWaiting = false;
       for (const lane of LANES) this.sendOff(lane, letters);

@@ -27,7 +27,9 @@ import { noPoolFigures } from '../../slot/state/pool-figures.js';
 import type { RecoveredReplica } from '../../storage/binlog/binlog.js';
 import { isDamage } from '../../storage/damage.js';
 import { AMPLE, RESERVED } from '../../storage/disk-gauge.js';
+import type { Asked } from '../routing/asked.js';
 import type { Leadership, LocalSlots, RemovalAnswer } from '../routing/forwarder.js';
+import type { Unit } from '../routing/unit.js';
 import { begunLog, Reshapes } from '../splits/reshaped-replicas.js';
 import type { NodeSlot } from '../world/node-slot.js';
 import { type GroupPlace, TopologyView } from '../world/topology.js';
@@ -43,7 +45,15 @@ import { RetiredMembers } from './retired-members.js';
 import { UnidentifiedReplicas } from './unidentified-replicas.js';
 import { WakeQueue } from './wake-queue.js';
 
-export class Replicas {
+/** Takes the requests that no slot answers by itself (units/units.ts). */
+export interface UnitDriver {
+  begin(groupId: number, request: SlotRequest<Reply, Asked>, unit: Unit, expectedTerm: number): void;
+  isOpen(groupId: number, request: SlotRequest<Reply>, unit: string, expectedTerm: number): void;
+}
+
+export class Replicas implements LocalSlots {
+  /** Set by the node before it takes requests: units need the replicas, too. */
+  units!: UnitDriver;
   /** Closed replicas. Each stays until its group has shown that it goes on without it. */
   readonly damaged: DamagedReplicas;
   private readonly byGroup = new Map<number, NodeSlot>();
@@ -223,7 +233,12 @@ export class Replicas {
   readonly readNow: LocalSlots['readNow'] = (groupId, session, group, term, meant, reader) =>
     this.byGroup.get(groupId)?.serving.readNow(session, group, term, meant, reader);
 
-  execute(groupId: number, request: SlotRequest<Reply>, expectedTerm: number): void {
+  execute(groupId: number, taken: SlotRequest<Reply, Asked>, expectedTerm: number): void {
+    const { group } = taken;
+    if (group.kind === 'unit') return this.units.begin(groupId, taken, group, expectedTerm);
+    const request = taken as SlotRequest<Reply>;
+    if (group.kind === 'step' && group.step.kind === 'isOpen' && request.kind === 'write')
+      return this.units.isOpen(groupId, request, group.step.unit, expectedTerm);
     const slot = this.byGroup.get(groupId);
     // A replica without disk space lags: others must serve the reads.
     const lags = request.here && this.diskPressure.own >= RESERVED;

@@ -1,8 +1,8 @@
 /**
  * This node's part in units over several slots: it drives those whose home it leads, and releases orphaned locks.
  *
- * Requests pass through here on their way to the replicas; units are taken out, since no slot runs them. All that a unit's safety needs is in the
- * logs. This node's memory only says which units may still commit in the term that it leads.
+ * No slot runs a unit, so the node's replicas hand such requests over (replicas/replicas.ts). All that a unit's safety needs is in the logs. This
+ * node's memory only says which units may still commit in the term that it leads.
  */
 
 import { SHARED_LOCKS_LEVEL, UNLOGGED_READS_LEVEL } from '../../cluster/features.js';
@@ -21,10 +21,8 @@ import type { Outcome, SlotRequest } from '../../slot/requests/request.js';
 import { Trials } from '../../slot/trials.js';
 import type { Channels } from '../channels/channels.js';
 import type { CommandCosts } from '../measures/command-costs.js';
-import type { Replicas } from '../replicas/replicas.js';
+import type { Replicas, UnitDriver } from '../replicas/replicas.js';
 import { askSlot } from '../routing/ask-slot.js';
-import type { Asked } from '../routing/asked.js';
-import type { LocalSlots } from '../routing/forwarder.js';
 import type { RouteOutcome } from '../routing/route.js';
 import type { Router } from '../routing/router.js';
 import { SessionQueue } from '../routing/session-queue.js';
@@ -78,7 +76,7 @@ const NOT_LEADER = { kind: 'refused', why: 'notLeader' } as const;
 const TIMED_OUT = { kind: 'refused', why: 'timeout' } as const;
 const MAY_YET_BE = integer(1);
 
-export class Units implements LocalSlots {
+export class Units implements UnitDriver {
   /** Ids of the units that may still commit in the term in which this node leads their home. */
   private readonly underWay = new Set<string>();
   /** Key: the home's group. */
@@ -125,35 +123,14 @@ export class Units implements LocalSlots {
     this.finisher.close();
   }
 
-  readonly readNow: LocalSlots['readNow'] = (groupId, session, group, term, meant, reader) =>
-    this.host.replicas.readNow(groupId, session, group, term, meant, reader);
-
-  execute(groupId: number, request: SlotRequest<Reply, Asked>, expectedTerm: number): void {
-    if (isForSlot(request)) this.toSlot(groupId, request, expectedTerm);
-    else if (request.group.kind === 'unit') this.begin(groupId, request, request.group, expectedTerm);
-  }
-
-  private toSlot(groupId: number, request: SlotRequest<Reply>, expectedTerm: number): void {
-    const { replicas } = this.host;
-    const { group, kind } = request;
-    if (kind === 'read' || group.kind !== 'step' || group.step.kind !== 'isOpen')
-      return replicas.execute(groupId, request, expectedTerm);
-    if (this.underWay.has(group.step.unit)) return request.done({ kind: 'done', replies: [MAY_YET_BE] });
-    // Memory is checked before the log, so a unit that has committed in between is not missed.
+  /** Answers whether a unit may still commit. Memory is checked before the log, so a unit that has committed in between is not missed. */
+  isOpen(groupId: number, request: SlotRequest<Reply>, unit: string, expectedTerm: number): void {
+    if (this.underWay.has(unit)) return request.done({ kind: 'done', replies: [MAY_YET_BE] });
     const done: typeof request.done = (outcome) => request.done(outcome);
-    replicas.execute(groupId, { ...request, kind: 'read', done }, expectedTerm);
+    this.host.replicas.execute(groupId, { ...request, kind: 'read', done }, expectedTerm);
   }
 
-  leadership: LocalSlots['leadership'] = (groupId) => this.host.replicas.leadership(groupId);
-
-  standing: LocalSlots['standing'] = (groupId, memberId, term) =>
-    this.host.replicas.standing(groupId, memberId, term);
-
-  askAcks: LocalSlots['askAcks'] = (groupId, question) => this.host.replicas.askAcks(groupId, question);
-
-  leave: LocalSlots['leave'] = (groupId, session, part) => this.host.replicas.leave(groupId, session, part);
-
-  private begin(
+  begin(
     groupId: number,
     request: Pick<SlotRequest<Reply>, 'deadlineMs' | 'done'>,
     unit: Unit,
@@ -342,11 +319,6 @@ export class Units implements LocalSlots {
       tell: (notices, groupId) => node.channels.tellAll(notices, groupId),
     };
   }
-}
-
-/** True for all requests but units. */
-function isForSlot(request: SlotRequest<Reply, Asked>): request is SlotRequest<Reply> {
-  return request.group.kind !== 'unit';
 }
 
 function knowsTables(topology: TopologyView, { commands }: Unit): boolean {
