@@ -118,7 +118,7 @@ const SHORT_SPREADS: readonly string[] = [
   'pm/board/data.ts: client.ask',
   'pm/planning.ts: this.env.log.info',
   'scripting/vm/wasm-code.ts: Uint8Array.of',
-  'storage/binlog/replica-log.ts: this.sorted.splice',
+  'storage/binlog/index.ts: this.sorted.splice',
   'transfer/client.ts: this.ask',
   'transfer/source.ts: this.call',
 ];

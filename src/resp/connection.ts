@@ -21,11 +21,11 @@ import type { Protocol } from './encoder.js';
 import type { FairScheduler } from './fair-scheduler.js';
 import type { ConnectionOptions, Ending, RequestHandler } from './handler.js';
 import type { HeldReplies } from './held-replies.js';
+import type { Place } from './outgoing.js';
 import { Outgoing } from './outgoing.js';
 import { ProtocolError, RequestParser } from './parser.js';
 import { error, type Reply } from './reply.js';
 import type { Answered } from './reply-batcher.js';
-import type { Place } from './reply-queue.js';
 import { ReplyWriter } from './writer.js';
 
 export type { ConnectionOptions, RequestHandler } from './handler.js';

@@ -4,12 +4,12 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { FormatError } from '../../src/bytes.js';
 import { type Asked, isAtomic, readAsked, writtenAsked } from '../../src/node/routing/asked.js';
-import { recognized } from '../../src/node/routing/known-errors.js';
 import {
   decodeReplyMessage,
   decodeRequest,
   encodeReplyMessage,
   encodeRequest,
+  recognized,
   type WireReply,
   type WireRequest,
 } from '../../src/node/routing/wire.js';

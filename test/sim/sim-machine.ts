@@ -8,7 +8,7 @@
 import { invariant } from '../../src/assert.js';
 import type { PlacementClient } from '../../src/cluster/topology.js';
 import type { Log } from '../../src/env.js';
-import type { ServingView } from '../../src/node/clients/serving-view.js';
+import type { ServingView } from '../../src/node/clients/session-host.js';
 import { type Identity, Node } from '../../src/node/node.js';
 import { type ActivityParts, ActivityReader } from '../../src/node/ops/activity.js';
 import { nodeView } from '../../src/node/ops/node-view.js';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/random.js';
-import { ReplicaLog } from '../../src/storage/binlog/replica-log.js';
+import { ReplicaLog } from '../../src/storage/binlog/index.js';
 
 test('the regions of a segment are those that lie in it', () => {
   for (let seed = 1; seed <= 200; seed++) {

@@ -8,7 +8,7 @@ import { type Args, CommandError } from '../command.js';
 import { quoted, wrongArity } from '../errors.js';
 import { expireAt, type TimeUnit } from '../expire-time.js';
 import { CONDITIONS, type Condition } from '../expiry.js';
-import { type GivenExpiry, unitNamed } from '../strings/set-options.js';
+import { type GivenExpiry, unitNamed } from '../strings/string.js';
 
 /** KEY FIELDS COUNT FIELD ..., and nothing else. */
 export function fieldsAfterKey(args: Args): readonly Buffer[] {

@@ -13,7 +13,7 @@ import { CHANGE_KEY } from '../key-specs.js';
 import { addLongDoubles, formatLongDouble, type LongDouble, negative, signOf } from '../long-double.js';
 import { floatArgument } from '../number.js';
 import { traits } from '../traits.js';
-import { expiryOption, type GivenExpiry } from './set-options.js';
+import { expiryOption, type GivenExpiry } from './string.js';
 import { numberText, stringAt } from './value.js';
 
 interface Options {

@@ -12,7 +12,7 @@ import { wrongArity } from '../errors.js';
 import { positiveExpireAt } from '../expire-time.js';
 import { countedKeys, DELETE_KEY, keys, READ_KEY } from '../key-specs.js';
 import { traits } from '../traits.js';
-import { type SetOptions, setOptions } from './set-options.js';
+import { type SetOptions, setOptions } from './string.js';
 import { bytesAt, checkValueLength } from './value.js';
 
 const DELETING = {

@@ -4,13 +4,22 @@
  * SET and GETSET drop an expiry unless told otherwise; a moment of death that has already come removes the key, and the
  * reply is that of the write all the same.
  */
+
 import { bulk, integer, latin1, NULL, OK, type Reply } from '../../resp/reply.js';
 import type { StringRecord, Txn, View, WriteContext } from '../../slot/model/txn.js';
 import { putLive, withExpiry } from '../../slot/state/keyspace.js';
 import { isWord } from '../arguments.js';
 import type { Args, ReadRow, WriteRow } from '../command.js';
-import { comparisonHolds } from '../comparison.js';
-import { MILLISECONDS, positiveExpireAt, SECONDS, type TimeUnit } from '../expire-time.js';
+import { type Comparison, comparisonHolds, comparisonOf } from '../comparison.js';
+import { syntaxError } from '../errors.js';
+import {
+  MILLISECONDS,
+  MILLISECONDS_AT,
+  positiveExpireAt,
+  SECONDS,
+  SECONDS_AT,
+  type TimeUnit,
+} from '../expire-time.js';
 import {
   CHANGE_KEY,
   CREATE_KEY,
@@ -23,7 +32,6 @@ import {
 } from '../key-specs.js';
 import { levelOfOption } from '../levels.js';
 import { traits } from '../traits.js';
-import { type GetexOptions, getexOptions, type SetOptions, setOptions } from './set-options.js';
 import { bytesAt, checkValueLength, stringAt, textAt } from './value.js';
 
 const WRITE = traits('string', ['write', 'denyoom']);
@@ -225,7 +233,7 @@ export function shortReply(view: View, key: Buffer): Reply | undefined {
   return text === undefined ? undefined : latin1(text);
 }
 
-export function valueReply(bytes: Buffer | undefined): Reply {
+function valueReply(bytes: Buffer | undefined): Reply {
   return bytes === undefined ? NULL : bulk(bytes);
 }
 
@@ -234,3 +242,106 @@ export function plainString(value: Buffer): StringRecord {
 }
 
 export const stringRows = [get, set, setnx, setex, psetex, getset, getdel, getex, strlen] as const;
+
+// The options of SET and GETEX, parsed once for the gate and again in each run (a run knows only its arguments).
+//
+// As in Redis an option may be repeated (the last time wins) but two that exclude each other are a syntax error.
+
+export interface GivenExpiry {
+  readonly unit: TimeUnit;
+  /** As the user wrote it; read against the clock of the run. */
+  readonly time: Buffer;
+}
+
+export interface SetOptions {
+  readonly condition: 'none' | 'absent' | 'present';
+  readonly keepExpiry: boolean;
+  readonly returnOld: boolean;
+  readonly expiry: GivenExpiry | undefined;
+  /** A condition on the current value; excludes the other conditions. */
+  readonly comparison?: Comparison;
+}
+
+const PLAIN_SET: SetOptions = {
+  condition: 'none',
+  keepExpiry: false,
+  returnOld: false,
+  expiry: undefined,
+};
+
+/** From the fourth argument on. Of `many` keys there is no old value to compare with or to return. */
+export function setOptions(args: Args, of: 'one' | 'many' = 'one'): SetOptions {
+  if (args.length === 3) return PLAIN_SET;
+  let options = PLAIN_SET;
+  for (let at = 3; at < args.length; at++) {
+    const next = expiryOption(args, at, options.expiry, options.keepExpiry);
+    if (next !== undefined) {
+      options = { ...options, expiry: next };
+      at++;
+      continue;
+    }
+    const comparison = of === 'one' ? comparisonOf(args[at]!, args[at + 1]) : undefined;
+    if (comparison === undefined) {
+      options = withWord(args[at]!, options);
+    } else {
+      if (options.comparison !== undefined) throw syntaxError();
+      options = { ...options, comparison };
+      at++;
+    }
+  }
+  if (of === 'many' && options.returnOld) throw syntaxError();
+  if (options.comparison !== undefined && options.condition !== 'none') throw syntaxError();
+  return options;
+}
+
+function withWord(word: Buffer, options: SetOptions): SetOptions {
+  if (isWord(word, 'nx') && options.condition !== 'present') return { ...options, condition: 'absent' };
+  if (isWord(word, 'xx') && options.condition !== 'absent') return { ...options, condition: 'present' };
+  if (isWord(word, 'get')) return { ...options, returnOld: true };
+  if (isWord(word, 'keepttl') && options.expiry === undefined) return { ...options, keepExpiry: true };
+  throw syntaxError();
+}
+
+export interface GetexOptions {
+  readonly persist: boolean;
+  readonly expiry: GivenExpiry | undefined;
+}
+
+function getexOptions(args: Args): GetexOptions {
+  let persist = false;
+  let expiry: GivenExpiry | undefined;
+  for (let at = 2; at < args.length; at++) {
+    const next = expiryOption(args, at, expiry, persist);
+    if (next !== undefined) {
+      expiry = next;
+      at++;
+    } else if (isWord(args[at]!, 'persist') && expiry === undefined) {
+      persist = true;
+    } else {
+      throw syntaxError();
+    }
+  }
+  return { persist, expiry };
+}
+
+/** The expiry given at `at`, unless there is none, its time is missing, or it contradicts what came before. */
+export function expiryOption(
+  args: Args,
+  at: number,
+  before: GivenExpiry | undefined,
+  excluded: boolean,
+): GivenExpiry | undefined {
+  const unit = unitNamed(args[at]!);
+  const time = args[at + 1];
+  if (unit === undefined || time === undefined || excluded) return undefined;
+  if (before !== undefined && before.unit !== unit) return undefined;
+  return { unit, time };
+}
+
+export function unitNamed(word: Buffer): TimeUnit | undefined {
+  if (isWord(word, 'ex')) return SECONDS;
+  if (isWord(word, 'px')) return MILLISECONDS;
+  if (isWord(word, 'exat')) return SECONDS_AT;
+  if (isWord(word, 'pxat')) return MILLISECONDS_AT;
+  return undefined;
+}

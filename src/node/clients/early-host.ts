@@ -16,8 +16,8 @@ import type { Router } from '../routing/router.js';
 import { TopologyView } from '../world/topology.js';
 import { Access } from './access.js';
 import type { SharedScripts } from './scripts.js';
-import type { ServingView } from './serving-view.js';
 import type { SessionHost } from './session.js';
+import type { ServingView } from './session-host.js';
 import { Users } from './users.js';
 
 export class EarlyHost implements SessionHost {

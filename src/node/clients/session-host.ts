@@ -1,14 +1,20 @@
 /** What a client's session needs of its node. The node implements it, and so does EarlyHost while the data is being opened. */
+
 import type { TableInfo } from '../../cluster/topology.js';
+import type { NodeView } from '../../commands/server/session.js';
 import type { Channels } from '../channels/channels.js';
+import type { CommandCosts } from '../measures/command-costs.js';
+import type { CommandStats } from '../measures/command-stats.js';
+import type { LatencySpikes } from '../measures/latency-spikes.js';
+import type { LiveSettings } from '../measures/live-settings.js';
 import type { Leaders } from '../routing/leaders.js';
 import type { Router } from '../routing/router.js';
 import type { Port } from '../world/port.js';
 import type { TopologyView } from '../world/topology.js';
 import type { Access } from './access.js';
+import type { Clients } from './clients.js';
 import type { NewDatabases } from './new-databases.js';
 import type { SharedScripts } from './scripts.js';
-import type { ServingView } from './serving-view.js';
 import type { Users } from './users.js';
 
 export type { Port };
@@ -34,4 +40,16 @@ export interface SessionHost {
   isReachable(nodeId: number): boolean;
   wallMs(): number;
   monotonicMs(): number;
+}
+
+// What sessions use of their node: its figures, settings, statistics and list of clients.
+
+export interface ServingView extends NodeView {
+  readonly commandStats: CommandStats;
+  readonly costs: CommandCosts;
+  readonly clients: Clients;
+  readonly settings: LiveSettings;
+  readonly spikes: LatencySpikes;
+  /** The folder for temporary files: the process may have no other to write to. */
+  readonly dataDir: string;
 }

@@ -8,7 +8,7 @@ import { kebab } from '../../config.js';
 import type { Env } from '../../env.js';
 import { Clients } from '../clients/clients.js';
 import { clusterNodeName } from '../clients/cluster-view.js';
-import type { ServingView } from '../clients/serving-view.js';
+import type { ServingView } from '../clients/session-host.js';
 import { AccessLog } from '../measures/access-log.js';
 import { CommandCosts } from '../measures/command-costs.js';
 import { type CallWatcher, CommandStats } from '../measures/command-stats.js';

@@ -2,15 +2,15 @@
  * Sends reports about this node's replicas to PM: at intervals, and soon after a leadership moved. A lost report does no harm, as each contains
  * everything.
  */
-
 import type { NodeReport, ReplicaReport } from '../../cluster/topology.js';
 import type { Env, Timer } from '../../env.js';
+import { textOf } from '../../slot/model/position.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { Replicas } from '../replicas/replicas.js';
 import type { RestlessSlots } from '../replicas/restless-slots.js';
+import { reportedConfiguration } from '../world/members.js';
 import type { NodeSlot } from '../world/node-slot.js';
-import { reportOf } from './report.js';
-import { SlotSizes } from './slot-sizes.js';
+import { type SlotSize, SlotSizes } from './slot-sizes.js';
 
 export interface ReporterHost {
   readonly replicas: Pick<Replicas, 'all' | 'slotCount' | 'newRestless' | 'lostMembers'>;
@@ -102,4 +102,41 @@ export class Reporter {
     this.sizes.close();
     this.timer?.cancel();
   }
+}
+
+// A node's report to PM about one of its replicas.
+
+function reportOf(slot: NodeSlot, { bytes, cutAt }: SlotSize): ReplicaReport {
+  const { role, term, lastIndex, commitIndex, appliedIndex, configuration } = slot.status;
+  const isVoter = [...configuration.voters, ...configuration.votersOutgoing].includes(
+    slot.descriptor.memberId,
+  );
+  return {
+    groupId: slot.descriptor.groupId,
+    role: reportedRole(role, isVoter),
+    leaderNodeId: slot.leaderNodeId,
+    term,
+    lastIndex,
+    lastTerm: slot.raft.lastTerm,
+    commitIndex,
+    appliedIndex,
+    keys: slot.state.keys,
+    keysOf: keysOf(slot),
+    ...(bytes !== undefined && { bytes }),
+    ...(role === 'leader' && cutAt !== undefined && { cutAt }),
+    configuration: reportedConfiguration(configuration),
+  };
+}
+
+/** The role for the report. A leader may lose its vote and lead until it has handed over; any other member without a vote is a learner, or is being removed. */
+function reportedRole(role: NodeSlot['status']['role'], isVoter: boolean): ReplicaReport['role'] {
+  if (role === 'leader') return role;
+  if (!isVoter) return 'learner';
+  return role === 'preCandidate' ? 'candidate' : role;
+}
+
+/** The keys that the replica has, as an interval; empty while another slot is being merged into it. */
+function keysOf({ state: { own, order } }: NodeSlot): string {
+  if (own.mergeSource !== undefined) return '';
+  return textOf(own.all ?? order.whole);
 }

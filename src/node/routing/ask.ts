@@ -8,10 +8,10 @@ import { pause } from '../../env.js';
 import { groupOfKey } from '../../slot/model/layout.js';
 import type { ScriptUser } from '../../slot/model/txn.js';
 import type { TopologyView } from '../world/topology.js';
-import { askSlot } from './ask-slot.js';
 import type { RouteOutcome } from './route.js';
 import type { Router } from './router.js';
 import type { RequestSender } from './session-queue.js';
+import { askSlot } from './session-queue.js';
 import { homeOf, type Watched } from './unit.js';
 
 /** One command of a unit. */

@@ -22,12 +22,12 @@ import { BlockedCalls } from './blocked-calls.js';
 import { LargeReplies } from './large-replies.js';
 import { type ForwardedRequest, type ForwardOutcome, type Leadership, Outstanding } from './outstanding.js';
 import { PeerRequests } from './peer-requests.js';
-import { readerNamed } from './session-name.js';
 import {
   decodeReplyMessage,
   decodeRequest,
   encodeReplyMessage,
   encodeRequest,
+  readerNamed,
   type Verdict,
   type WireReply,
   type WireRequest,

@@ -4,10 +4,12 @@
  * A key that is there all the while is found once: it has one place in the order that is walked. One that comes or goes meanwhile
  * may be found or not.
  */
+
 import { words } from '../../bytes.js';
 import type { Args } from '../../commands/command.js';
 import { fromName } from '../../commands/names.js';
 import { ListInTheMaking } from '../../resp/packer.js';
+import type { Reply } from '../../resp/reply.js';
 import type { RouteOutcome } from './route.js';
 
 /** Keys looked at by one read: a millisecond or two of its slot's time. */
@@ -34,4 +36,37 @@ export function walkKeys(
     });
   };
   next(isByRange ? fromName('') : Buffer.from('0'));
+}
+
+// Walks through all keys (KEYS), one at a time for all clients of a node: each reads the whole table, and holds all that it finds.
+//
+// Clients that wait for the same walk share its reply. It begins after all of them have asked, so it meets every key that
+// was there when each of them did.
+
+type Answer = (reply: Reply) => void;
+type Walk = (answer: Answer) => void;
+
+export class SharedWalks {
+  /** Walks that have not begun, by name, oldest first. */
+  private readonly waiting = new Map<string, { readonly walk: Walk; readonly answers: Answer[] }>();
+  private isWalking = false;
+
+  /** Queues a walk. `what` is its name: walks of the same name must give the same reply. */
+  take(what: string, walk: Walk, answer: Answer): void {
+    const sameWalk = this.waiting.get(what);
+    if (sameWalk !== undefined) sameWalk.answers.push(answer);
+    else this.waiting.set(what, { walk, answers: [answer] });
+    if (!this.isWalking) this.next();
+  }
+
+  private next(): void {
+    const [what, one] = this.waiting.entries().next().value ?? [];
+    this.isWalking = one !== undefined;
+    if (one === undefined) return;
+    this.waiting.delete(what!);
+    one.walk((reply) => {
+      for (const answer of one.answers) answer(reply);
+      this.next();
+    });
+  }
 }

@@ -6,8 +6,7 @@
  * that reply is dropped.
  */
 import type { Env } from '../../env.js';
-import { encodeSteps } from '../../resp/encode-steps.js';
-import { replyBytes } from '../../resp/encoder.js';
+import { encodeSteps, replyBytes } from '../../resp/encoder.js';
 import type { FairScheduler } from '../../resp/fair-scheduler.js';
 import type { Reply } from '../../resp/reply.js';
 import { ReplyWriter } from '../../resp/writer.js';

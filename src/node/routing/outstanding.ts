@@ -16,7 +16,7 @@ import type { Outcome, RefusalReason, SlotRequest } from '../../slot/requests/re
 import { StallTimeout } from '../../slot/requests/stall-timeout.js';
 import type { FollowedRequest } from '../measures/tracer.js';
 import type { Asked } from './asked.js';
-import { recognized } from './known-errors.js';
+import { recognized } from './wire.js';
 
 export interface Leadership {
   /** 0: no leader known. */

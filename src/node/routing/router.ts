@@ -5,8 +5,8 @@ import type { Tracer } from '../measures/tracer.js';
 import type { RouterSettings } from '../world/settings.js';
 import type { TopologyView } from '../world/topology.js';
 import type { Forwarder, LocalSlots } from './forwarder.js';
+import { SharedWalks } from './keys-walk.js';
 import type { Leaders } from './leaders.js';
-import { SharedWalks } from './shared-walks.js';
 
 /** The node whose clients' commands are routed. */
 export interface RoutingNode {

@@ -17,6 +17,7 @@
  * Time in the queue counts toward no timeout: the reply timeout starts when a request is sent, the no-leader timeout when no leader is known or
  * one refuses. The queue's length is bounded by what its connection takes up (`requestsInFlightMax`, resp/limits.ts).
  */
+
 import { invariant } from '../../assert.js';
 import type { Timer } from '../../env.js';
 import type { Reply } from '../../resp/reply.js';
@@ -33,7 +34,7 @@ import { isOvertaken, type Newest, NONE, overtaken } from './overtaken.js';
 import { newRoute, sendAlong } from './reroute.js';
 import { MOVED, type RouteOutcome, type RouteRequest } from './route.js';
 import type { Router } from './router.js';
-import { nameOfReader } from './session-name.js';
+import { nameOfReader } from './wire.js';
 
 type State =
   /** Waits for the answers to the session's earlier requests: keys have moved since those were sent, or one of them runs alone. */
@@ -542,4 +543,16 @@ function finalOutcome({ kind }: QueuedRequest, outcome: ForwardOutcome): RouteOu
   if (outcome.kind === 'unknown' && kind === 'read') return { kind: 'refused', why: 'timeout' };
   if (outcome.kind !== 'refused') return outcome;
   return { kind: 'refused', why: outcome.why === 'notLeader' ? 'noLeader' : outcome.why };
+}
+
+// Sends one request to a group's slot, and returns its outcome as a promise.
+
+export function askSlot(
+  queue: Pick<SessionQueue, 'execute'>,
+  groupId: number,
+  kind: 'read' | 'write',
+  group: Asked,
+  meant?: RouteRequest['meant'],
+): Promise<RouteOutcome> {
+  return new Promise((done) => queue.execute(groupId, { kind, here: false, group, meant, done }));
 }

@@ -24,8 +24,11 @@
  *
  * A request is executed where it arrives or refused: it is never forwarded again, so hops are bounded by construction.
  */
+
 import { ByteReader, ByteWriter, FormatError } from '../../bytes.js';
+import { FOREIGN_KEYS, FUNCTION_NOT_FOUND, NO_SCRIPT } from '../../commands/errors.js';
 import type { MemberId } from '../../raft/message.js';
+import { type ErrorKind, error, type Reply } from '../../resp/reply.js';
 import type { LogPlace } from '../../slot/apply/applier.js';
 import { decodeArgv, decodeList, encodeArgv } from '../../slot/model/lists.js';
 import { decodeInterval, encodeInterval, type Interval } from '../../slot/model/position.js';
@@ -305,4 +308,31 @@ function open(bytes: Buffer): ByteReader {
   const version = input.u8();
   if (version !== VERSION) throw new FormatError(`forward version ${version}, known is ${VERSION}`);
   return input;
+}
+
+// Errors that decide what the client's node does next (resp/reply.ts, ErrorKind). Between nodes an error travels as text only, which version
+// 859279b compares; this is the one place that restores its kind.
+
+const KINDS: ReadonlyMap<string, ErrorKind> = new Map([
+  [FOREIGN_KEYS, 'foreignKeys'],
+  [NO_SCRIPT, 'noScript'],
+  [FUNCTION_NOT_FOUND, 'noFunction'],
+]);
+
+/** Restores the kind of an error reply that came from another node. */
+export function recognized(reply: Reply): Reply {
+  const why = reply.kind === 'error' ? KINDS.get(reply.text) : undefined;
+  return why === undefined || reply.kind !== 'error' ? reply : error(reply.text, why);
+}
+
+// The name of a session that uses client tracking: `@`, its node's id, a colon, and its former name. Leaders of version 859279b have only this
+// name to find the node that must get invalidations, so it is used between nodes; inside a node the field `reader` carries the id.
+
+export function nameOfReader(nodeId: number, name: string): string {
+  return `@${nodeId}:${name}`;
+}
+
+/** The node id in such a name; undefined if the session doesn't use client tracking. */
+export function readerNamed(session: string): number | undefined {
+  return session.startsWith('@') ? Number.parseInt(session.slice(1), 10) : undefined;
 }

@@ -2,8 +2,8 @@
 import type { Env } from '../../env.js';
 import { stepGroup } from '../../slot/model/group.js';
 import type { SlotEffects, Step } from '../../slot/model/steps.js';
-import { askSlot } from '../routing/ask-slot.js';
 import type { SessionQueue } from '../routing/session-queue.js';
+import { askSlot } from '../routing/session-queue.js';
 
 /** Pause before a failed write is retried. */
 const AGAIN_MS = 200;

@@ -10,9 +10,9 @@ import { decodeKept, keptName, keptUnits } from '../../slot/model/kept-units.js'
 import { releaseStep, type Step } from '../../slot/model/steps.js';
 import type { Replicas } from '../replicas/replicas.js';
 import type { RestlessSlots } from '../replicas/restless-slots.js';
-import { askSlot } from '../routing/ask-slot.js';
 import type { RouteOutcome } from '../routing/route.js';
 import type { SessionQueue } from '../routing/session-queue.js';
+import { askSlot } from '../routing/session-queue.js';
 import type { NodeSlot } from '../world/node-slot.js';
 import type { Finisher } from './finisher.js';
 

@@ -13,9 +13,9 @@ import { ByteReader, ByteWriter, FormatError } from '../../bytes.js';
 import { isDiskFull } from '../disk-full.js';
 import type { Files } from '../files.js';
 import type { BinlogOptions, ReplicaId } from './binlog.js';
+import type { LogExtent, Region, ReplicaLog } from './index.js';
 import { type BinlogIndex, type SegmentInfo, smallRecordsOf } from './index.js';
 import { BatchEncoder, decodeSmall, type GoodFrame, type StoredRecord } from './record.js';
-import type { LogExtent, Region, ReplicaLog } from './replica-log.js';
 import {
   BINLOG_FOLDER,
   decodeSegmentHeader,

@@ -23,10 +23,10 @@ import type { BinlogOptions } from './binlog.js';
 import type { BoundsWriter } from './bounds.js';
 import { dropCatalogue } from './catalogue.js';
 import { entriesBytes } from './entries.js';
+import type { Region, ReplicaLog } from './index.js';
 import { type BinlogIndex, type SegmentInfo, smallRecordsOf } from './index.js';
 import type { BinlogReader } from './reader.js';
 import type { StoredRecord } from './record.js';
-import type { Region, ReplicaLog } from './replica-log.js';
 import { BINLOG_FOLDER, segmentPath } from './segment.js';
 
 export interface PurgeHost {

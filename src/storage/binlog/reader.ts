@@ -8,9 +8,8 @@ import type { Files } from '../files.js';
 import type { BinlogEntry, ReplicaId } from './binlog.js';
 import { dropCatalogue } from './catalogue.js';
 import { decodeEntries } from './entries.js';
-import type { BinlogIndex } from './index.js';
+import type { BinlogIndex, Place, Region, ReplicaLog } from './index.js';
 import { type GoodFrame, parseFrame } from './record.js';
-import type { Place, Region, ReplicaLog } from './replica-log.js';
 import { segmentPath } from './segment.js';
 
 export class BinlogReader {

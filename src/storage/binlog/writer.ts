@@ -7,20 +7,17 @@
  *
  * Any failure of a write or a sync is final: what is on the disk is unknown, so nothing is tried again, and everything that waits or comes
  * later is rejected. A full disk is another matter: the segment is cut back to its last good frame, and the same bytes go there when there
- * is room (disk-room.ts); until then nothing of the batch is durable, and nobody is told that it is.
+ * is room (disk-gauge.ts); until then nothing of the batch is durable, and nobody is told that it is.
  *
  * A batch never spans segments. A new segment is created, its header synced and its name synced before a batch goes there.
  *
  * Writes that may be synced later gather until a sync comes: with the next append that wants one, when asked for, when too much has
  * gathered, or before the segment ends. Then all of them are durable together, and are told so first.
  */
-
 import { invariant } from '../../assert.js';
 import { pushAll } from '../../lists.js';
-import { DiskGauge, type Space } from '../disk-gauge.js';
-import { DiskRoom } from '../disk-room.js';
+import { DiskGauge, DiskRoom, type Space } from '../disk-gauge.js';
 import type { AppendFile, Files } from '../files.js';
-import { abandonSegment, beginSegment } from './begin.js';
 import type {
   Binlog,
   BinlogEntry,
@@ -32,13 +29,19 @@ import type {
 import { BoundsWriter } from './bounds.js';
 import { writeCatalogue } from './catalogue.js';
 import { entriesBytes, termRunsOfEntries } from './entries.js';
-import { type BinlogIndex, checkAppend, toStore } from './index.js';
+import { type BinlogIndex, checkAppend, type Place, toStore } from './index.js';
 import { BinlogPurge } from './purge.js';
 import { BinlogReader } from './reader.js';
 import { BatchEncoder, FRAME_HEADER_BYTES, type StoredRecord } from './record.js';
-import { cutBack } from './repair.js';
-import type { Place } from './replica-log.js';
-import { SEGMENT_NUMBER_MAX } from './segment.js';
+import {
+  BINLOG_FOLDER,
+  encodeSegmentHeader,
+  SEGMENT_NUMBER_MAX,
+  type SegmentHeader,
+  scanSegment,
+  segmentOfName,
+  segmentPath,
+} from './segment.js';
 
 /** Largest batch, so that a sync never waits for a flood of later records. */
 const BATCH_BYTES_MAX = 4 * 1024 * 1024;
@@ -357,4 +360,46 @@ function bytesOf(records: readonly BinlogRecord[]): number {
     bytes += FRAME_HEADER_BYTES + payload;
   }
   return bytes;
+}
+
+// How a segment begins: its file, its header and its name are durable, and so are the bounds that name it as the newest, before a
+// batch goes there. One that found no room half-way is taken away again, and begun once more under the same number.
+
+async function beginSegment(files: Files, header: SegmentHeader, bounds: BoundsWriter): Promise<AppendFile> {
+  const { segment } = header;
+  const file = await files.create(segmentPath(segment));
+  try {
+    await file.append([encodeSegmentHeader(header)]);
+    await file.sync();
+    await files.syncFolder(BINLOG_FOLDER);
+    await bounds.change({ newest: segment });
+  } catch (why) {
+    await file.close();
+    throw why;
+  }
+  return file;
+}
+
+/** Removes a segment that was begun and has not got as far as its first frame. */
+async function abandonSegment(files: Files, segment: number): Promise<void> {
+  const names = await files.list(BINLOG_FOLDER);
+  if (names.some((name) => segmentOfName(name) === segment)) await files.remove(segmentPath(segment));
+  await files.syncFolder(BINLOG_FOLDER);
+}
+
+// Removes the remains of a write that found the disk full, before the write is tried again.
+//
+// This needs no space and is synced. A failure is final: the end of the log is unknown then.
+
+/** Cuts a segment back to where its last good frame ends, and reads it whole to see that it does end there. */
+async function cutBack(files: Files, file: AppendFile, segment: number, lengthBytes: number): Promise<void> {
+  await file.truncate(lengthBytes);
+  await file.sync();
+  const bytes = (await files.readWhole(segmentPath(segment))) ?? Buffer.alloc(0);
+  const found = scanSegment(bytes, segment, true, { frame: () => {}, damage: () => {} });
+  invariant(
+    file.lengthBytes === lengthBytes && bytes.length === lengthBytes && found.endBytes === lengthBytes,
+    'a segment that was cut back does not end at its last good frame',
+    { segment, lengthBytes, bytes: bytes.length, endBytes: found.endBytes },
+  );
 }
