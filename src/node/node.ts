@@ -5,6 +5,7 @@
  * opens its disk, gets an identity from PM (saved before anything else happens), connects to its peers, and follows the topology. The topology is saved
  * too: a node that has an identity serves without PM.
  */
+import { invariant } from '../assert.js';
 import type { PlacementClient, TableInfo, Topology } from '../cluster/topology.js';
 import type { Connection, RequestHandler } from '../resp/connection.js';
 import type { Reply } from '../resp/reply.js';
@@ -392,6 +393,8 @@ export class Node implements SessionHost {
     if (this.closed || topology.epoch <= this.topologyView.epoch) return;
     await this.keep(TOPOLOGY_FILE, () => this.topologyFile.save(topology));
     if (this.closed) return;
+    const { epoch } = this.topologyView;
+    invariant(topology.epoch > epoch, 'two topologies were adopted at once', { epoch, next: topology.epoch });
     const view = new TopologyView(topology, this.topologyView);
     this.leaders.membersChanged(view.changedGroupIds, (id) => this.replicas.leadership(id));
     this.topologyView = view;

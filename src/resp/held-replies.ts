@@ -4,6 +4,7 @@
  * Ten clients that ask for a collection of a million elements at once would take ten times its size in memory. So while much is held,
  * further requests of that kind wait, but not for long: a client that doesn't read must not hold up the others.
  */
+import { invariant } from '../assert.js';
 import type { Env } from '../env.js';
 
 /** Encoded bytes. As objects small elements take ten times as much. */
@@ -21,6 +22,7 @@ export class HeldReplies {
 
   changed(byBytes: number): void {
     this.bytes += byBytes;
+    invariant(this.bytes >= 0, 'more bytes of replies left than were held', { bytes: this.bytes, byBytes });
     if (byBytes < 0 && this.waiting.size > 0 && this.bytes < this.bytesMax) this.letOneIn();
   }
 

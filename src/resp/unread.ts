@@ -6,6 +6,7 @@
  * allowed more, up to the bound at which Redis, too, would cut it off, and as long as all such clients together don't have too much. A client that
  * can't get more and still takes nothing is cut off.
  */
+import { invariant } from '../assert.js';
 import type { ConnectionLimits } from './limits.js';
 
 /** Longer than a busy reader pauses. A client that writes first waits this long a few times. */
@@ -30,6 +31,10 @@ export class UnreadGrants {
 
   giveBack(bytes: number): void {
     this.granted -= bytes;
+    invariant(this.granted >= 0, 'more bytes were given back than were granted', {
+      granted: this.granted,
+      bytes,
+    });
   }
 }
 

@@ -6,6 +6,7 @@
  *
  * With BCAST no reads are remembered: the connection subscribes to a topic for all changes of keys with a prefix.
  */
+import { invariant } from '../../assert.js';
 import { nameOf } from '../../slot/model/keys.js';
 import { ANY_KEY, type Notice } from '../../slot/model/txn.js';
 import type { StaleKeys } from '../../slot/state/readers.js';
@@ -45,7 +46,10 @@ export class Copies {
   /** Forgets a connection and what it has read: a key that never changes would else keep every connection that ever read it in memory. */
   leave(holder: CopyHolder): void {
     for (const name of this.all.get(holder) ?? []) {
-      const holders = this.holders.get(name)!;
+      const holders = this.holders.get(name);
+      invariant(holders?.has(holder) === true, 'a connection has a copy that its key does not list', {
+        keys: this.keyCount,
+      });
       holders.delete(holder);
       if (holders.size === 0) this.holders.delete(name);
       this.itemCount--;
@@ -88,6 +92,8 @@ export class Copies {
       }
       this.holders.delete(name);
     }
+    const { itemCount, keyCount } = this;
+    invariant(itemCount >= keyCount, 'a key is tracked for no connection', { itemCount, keyCount });
     for (const [holder, own] of namesByHolder) holder.dropCopies(own, writer);
   }
 

@@ -3,6 +3,7 @@
  *
  * A subscriber gets a message once for its channel and once for each pattern of its that matches, as in Redis.
  */
+import { invariant } from '../../assert.js';
 import { ownBytes } from '../../bytes.js';
 import { bulk, type Reply } from '../../resp/reply.js';
 import { namesUnder } from './copies.js';
@@ -36,6 +37,8 @@ export class Subscriptions {
     if (left === undefined || !left.delete(subscriber) || left.size > 0) return false;
     this.subscribers.delete(topic);
     this.topics.delete(topic);
+    const [listed, heard] = [this.topics.size, this.subscribers.size];
+    invariant(listed === heard, 'peers are sent other topics than clients listen to', { listed, heard });
     return true;
   }
 

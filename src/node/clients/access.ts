@@ -4,7 +4,9 @@
  * scrypt is slow on purpose. So a verdict is remembered (by a keyed digest, never by the password itself), identical concurrent checks share one
  * computation, and few run at a time: beyond that a client waits its turn, and guessing stays slow.
  */
+
 import { createHmac, randomBytes } from 'node:crypto';
+import { invariant } from '../../assert.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import { verifyPassword } from '../../password.js';
 
@@ -55,7 +57,13 @@ export class Access {
       remember(ok ? this.right : this.wrong, digest);
       return ok;
     } finally {
-      const next = this.waiting.shift();
+      const { running, waiting } = this;
+      invariant(
+        waiting.length === 0 || running === CHECKS_AT_ONCE_MAX,
+        'password checks wait although one may run',
+        { running, waiting: waiting.length },
+      );
+      const next = waiting.shift();
       if (next === undefined) this.running--;
       else next();
     }

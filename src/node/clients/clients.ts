@@ -1,5 +1,5 @@
 /** The clients connected to this node, for the commands that concern other clients: CLIENT LIST, KILL, PAUSE. */
-
+import { invariant } from '../../assert.js';
 import type { Asker, ClientsView, ClientView } from '../../commands/server/inside.js';
 import type { Env, Timer } from '../../env.js';
 import { type ClientFacts, clientLine } from '../measures/client-line.js';
@@ -26,6 +26,10 @@ export class Clients implements ClientsView {
   }
 
   add(client: ClientFacts): void {
+    // The id is a part of the name by which slots keep the session's order.
+    invariant(!this.connected.has(client.connection.id), 'two connections have one id', {
+      id: client.connection.id,
+    });
     this.connected.set(client.connection.id, client);
   }
 

@@ -8,6 +8,7 @@
  * Invariant: a connection's `standing` gates are recomputed after every event that may add one: a new topology, a command that this node
  * answers itself, a pause. A gate that is passed without need lets the request go on.
  */
+import { invariant } from '../../assert.js';
 import { FEATURE_LEVEL } from '../../cluster/features.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args, CommandRow, LocalRow } from '../../commands/command.js';
@@ -203,6 +204,7 @@ export const GATES: readonly Gate[] = [
 
 /** One bit a gate, the first in the lowest. */
 export type GateSet = number;
+invariant(GATES.length <= 31, 'more gates than a GateSet has bits', { gates: GATES.length });
 
 /** The gates that are active for the connection now. */
 export function standingGates(client: Client): GateSet {

@@ -8,7 +8,9 @@
  * Functions: the table's first slot decides what libraries there are, and the others get its copy before the client is answered. A change
  * that was interrupted is completed by the next one, and by the first call that misses its function.
  */
+
 import { createHash } from 'node:crypto';
+import { invariant } from '../../assert.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args } from '../../commands/command.js';
 import { saysOfItself } from '../../commands/scripts/script.js';
@@ -166,6 +168,10 @@ export class SharedScripts {
       this.texts.delete(oldest);
       this.textBytes -= length;
     }
+    const { textBytes } = this;
+    invariant(textBytes >= 0 && textBytes <= TEXT_BYTES_MAX, 'the bytes of scripts are miscounted', {
+      textBytes,
+    });
   }
 
   /** A slot answered NOSCRIPT, as after a SCRIPT FLUSH on another node: the script must be loaded again. */

@@ -5,6 +5,7 @@
  * As in Redis, a command that is refused while being queued makes EXEC abort. Watched keys are sent with the transaction
  * (slot/requests/guard.ts). EXEC also aborts after a refused WATCH, since a client may go on although its keys are not guarded.
  */
+import { invariant } from '../../assert.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args, CommandRow, LocalRow } from '../../commands/command.js';
 import { withoutSecrets } from '../../commands/server/secrets.js';
@@ -120,7 +121,10 @@ export class Transaction {
     for (const word of request.argv) this.bytes += word.length;
     if (this.bytes > QUEUED_BYTES_MAX) return this.spoil(TOO_LARGE);
     if (place !== undefined) this.groupIds.add(place);
-    this.requests!.push(request);
+    invariant(this.requests !== undefined, 'a command was queued outside a transaction', {
+      name: request.row.name,
+    });
+    this.requests.push(request);
     this.tables.push(table);
     return QUEUED;
   }

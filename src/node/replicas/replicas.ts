@@ -9,6 +9,7 @@
  * A node holds one replica of a group: while one exists, even a damaged one, no other member of the group is created. A member that was removed
  * is never created again: neither group ids nor member ids are reused.
  */
+import { invariant } from '../../assert.js';
 import type { DamagedMember } from '../../cluster/topology.js';
 import type { MemberId, Message } from '../../raft/message.js';
 import type { Reply } from '../../resp/reply.js';
@@ -341,6 +342,11 @@ export class Replicas implements LocalSlots {
   }
 
   async create(descriptor: ReplicaDescriptor): Promise<void> {
+    const { groupId, memberId } = descriptor;
+    invariant(this.mayCreate(groupId, memberId), 'a member is created beside another, or once more', {
+      groupId,
+      memberId,
+    });
     const replicaId = ++this.lastReplicaId;
     await this.parts.binlog.append([{ kind: 'birth', replicaId, descriptor: encodeDescriptor(descriptor) }]);
     await this.open(replicaId, descriptor, undefined, undefined);

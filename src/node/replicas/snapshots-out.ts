@@ -8,6 +8,7 @@
  * late, to delay the retry. During a transfer, and for `silenceMs` after it, the log that follows the snapshot is kept, within a bound: otherwise
  * a busy slot would compact the next entries before the member can fetch them.
  */
+import { invariant } from '../../assert.js';
 import type { Timer } from '../../env.js';
 import { membersOf } from '../../raft/membership.js';
 import type { MemberId } from '../../raft/message.js';
@@ -206,7 +207,9 @@ export class OutgoingSnapshots<R> {
   }
 
   private report(wanted: Wanted<R>, ok: boolean): void {
-    this.asked.delete(keyOf(wanted.slot, wanted.member));
+    const key = keyOf(wanted.slot, wanted.member);
+    invariant(this.asked.has(key), "a snapshot's result is reported twice", { key });
+    this.asked.delete(key);
     if (!this.closed) wanted.slot.snapshotReported(wanted.member, ok);
   }
 }

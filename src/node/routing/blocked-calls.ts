@@ -2,6 +2,7 @@
  * The blocked calls of this node's clients (clients/blocked/call.ts), and the events that wake or end them: a message from a leader, a lost peer,
  * CLIENT UNBLOCK, shutdown.
  */
+import { invariant } from '../../assert.js';
 import { type Env, isTurnSpent } from '../../env.js';
 import type { NodeId } from '../../rpc/transport.js';
 
@@ -28,6 +29,8 @@ export class BlockedCalls {
   constructor(private readonly env: Pick<Env, 'defer' | 'turnMs'>) {}
 
   add(session: string, call: Blocked): void {
+    // A blocking command holds its connection's next request until it is answered.
+    invariant(!this.calls.has(session), 'a session has two blocked calls', { session });
     this.calls.set(session, call);
   }
 

@@ -5,6 +5,7 @@
  * yet encoded still shares its memory with the slot's state. The last part is the `done` message. If the transport refuses a part, the rest of
  * that reply is dropped.
  */
+import { invariant } from '../../assert.js';
 import type { Env } from '../../env.js';
 import { encodeSteps, replyBytes } from '../../resp/encoder.js';
 import type { FairScheduler } from '../../resp/fair-scheduler.js';
@@ -65,6 +66,7 @@ export class LargeReplies {
 
   private hold(peer: NodeId, bytes: number): void {
     const held = (this.heldBytes.get(peer) ?? 0) + bytes;
+    invariant(held >= 0, 'more bytes of replies left than were held', { peer, held });
     if (held > 0) this.heldBytes.set(peer, held);
     else this.heldBytes.delete(peer);
   }

@@ -4,6 +4,7 @@
  * A peer with too many large replies unsent must wait until some have drained; other peers go on. So do that peer's writes, whose replies are
  * short, unless a read of the same session is queued before them.
  */
+import { invariant } from '../../assert.js';
 import { Queue } from '../../queue.js';
 import type { FairScheduler } from '../../resp/fair-scheduler.js';
 import type { NodeId } from '../../rpc/transport.js';
@@ -67,6 +68,7 @@ export class PeerRequests<Request extends SessionRequest> {
       // Move this peer behind those that had no turn.
       this.queues.delete(from);
       if (!queue.isEmpty) this.queues.set(from, queue);
+      else invariant(queue.bytes === 0, "a peer's empty queue counts bytes", { from, bytes: queue.bytes });
     }
     this.goOn();
   }
@@ -105,7 +107,8 @@ class PeerQueue<Request extends SessionRequest> {
     const { request, bytes } = (isWrite ? this.writes : this.others).shift()!;
     this.bytes -= bytes;
     if (isWrite) return request;
-    const left = this.sessions.get(request.session)! - 1;
+    const left = (this.sessions.get(request.session) ?? 0) - 1;
+    invariant(left >= 0, 'a waiting request is not counted for its session', { left, bytes });
     if (left > 0) this.sessions.set(request.session, left);
     else this.sessions.delete(request.session);
     return request;

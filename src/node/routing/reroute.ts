@@ -2,6 +2,7 @@
  * Where a command goes after a slot has refused it because a split or merge had moved some or all of its keys. When it goes there is decided by
  * its session's queue (session-queue.ts).
  */
+import { invariant } from '../../assert.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args } from '../../commands/command.js';
 import { gate, type Request } from '../../commands/table.js';
@@ -66,6 +67,10 @@ export function sendAlong({ env, settings }: Router, { command, table, plan }: N
       let left = plan.parts.length;
       return plan.parts.forEach((part, at) => {
         ask(part.slot, part.argv, (outcome) => {
+          invariant(outcomes[at] === undefined, 'a part of a rerouted command was answered twice', {
+            at,
+            left,
+          });
           outcomes[at] = outcome;
           if (--left === 0) done(merge(row, plan, outcomes, env.random));
         });

@@ -5,7 +5,7 @@
  * The parts run at their own moments: what is atomic is a slot. If any part may have happened, the whole may not be called
  * undone: then a refusal elsewhere turns the answer into "unknown".
  */
-
+import { invariant } from '../../assert.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args, CommandRow, Policy } from '../../commands/command.js';
 import { namesBetween } from '../../commands/names.js';
@@ -127,6 +127,7 @@ export function runParts(
   if (left === 0) return answer(replyTo(merge(row, plan, [], random)));
   plan.parts.forEach((part, at) => {
     const ended = (outcome: RouteOutcome): void => {
+      invariant(outcomes[at] === undefined, 'a part of a command was answered twice', { at, left });
       outcomes[at] = outcome;
       if (--left > 0) return;
       const isMoved = isRead(row) && outcomes.some((one) => one.kind === 'refused' && one.why === 'moved');

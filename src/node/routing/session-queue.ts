@@ -341,6 +341,9 @@ export class SessionQueue {
    * an older request is still queued for this group.
    */
   private followKeys(lane: Lane): void {
+    invariant(lane.queue[0]?.state !== 'retry', 'moved requests would pass a retry', {
+      groupId: lane.groupId,
+    });
     if (lane.queue[0] !== undefined && !isBehindMoved(lane, lane.queue[0])) return;
     const all = [...lane.moved.splice(0), ...takeFromQueue(lane, (one) => one.source.command !== undefined)];
     const tooLate = overtaken(all, lane.ranSinceMoved.splice(0));
@@ -371,7 +374,9 @@ export class SessionQueue {
     this.isReroutingBusy = true;
     for (let isFirst = true; this.rerouting.length > 0; isFirst = false) {
       const request = this.rerouting[0]!;
-      const route = newRoute(this.router, request.source.command!, hasPaused && isFirst);
+      const { command } = request.source;
+      invariant(command !== undefined, 'only commands are rerouted', { sequence: request.sequence });
+      const route = newRoute(this.router, command, hasPaused && isFirst);
       if (route === undefined)
         return void this.router.env.after(REROUTE_PAUSE_MS, () => this.resumeRerouting(true));
       const isUnit = route.plan === 'unit';
@@ -417,7 +422,13 @@ export class SessionQueue {
     const unanswered = --this.unanswered;
     invariant(unanswered >= 0 && standIns >= 0, 'more answers than requests', { unanswered, standIns });
     if (barriers.length === 0) return;
-    for (const barrier of barriers) if (sequence <= barrier.upTo) barrier.left--;
+    for (const barrier of barriers) {
+      if (sequence <= barrier.upTo) barrier.left--;
+      invariant(barrier.left >= 0, 'a barrier got more answers than it waits for', {
+        sequence,
+        upTo: barrier.upTo,
+      });
+    }
     while (barriers[0]?.left === 0) barriers.shift()!.run();
   }
 }

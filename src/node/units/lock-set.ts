@@ -5,6 +5,7 @@
  * lower ids, waits at that slot, and then asks the remaining slots at once again. A waiting unit thus holds no lock in a later group, so a
  * conflict costs a few more rounds and never a deadlock.
  */
+import { invariant } from '../../assert.js';
 import type { Reply } from '../../resp/reply.js';
 import { type Group, stepGroup } from '../../slot/model/group.js';
 import { keyOf } from '../../slot/model/keys.js';
@@ -44,6 +45,10 @@ export class LockSet {
 
   /** Takes all wanted locks, waiting where necessary. The unit must hold none yet. */
   async takeAll(wanted: LocksByGroup): Promise<Failure | undefined> {
+    invariant(this.locked.size === 0, 'a unit that has locks begins to lock', {
+      unit: this.unit,
+      groups: this.groups,
+    });
     const groups = [...wanted].sort(([one], [other]) => one - other);
     for (let first = 0; first < groups.length; ) {
       const rest = groups.slice(first);
@@ -54,6 +59,12 @@ export class LockSet {
       if (hopeless !== undefined) return hopeless;
       for (const [groupId] of rest.slice(refused)) this.letGo(groupId);
       const [groupId, lock] = rest[refused]!;
+      const held = this.groups;
+      invariant(
+        held.every((one) => one < groupId),
+        'a unit would wait while it has a lock in a later group',
+        { unit: this.unit, groupId, held },
+      );
       const failure = await this.lock(groupId, lock, true);
       if (failure !== undefined) return failure;
       first += refused + 1;

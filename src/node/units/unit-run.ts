@@ -159,6 +159,7 @@ export class UnitRun {
     const effects = txns.effects();
     if (effects.size === 0) return this.endUnchanged(done, txns);
     const { groups } = this.locks;
+    invariant(groups.includes(home), 'a unit commits without a lock in its home', { id, home, groups });
     const lost = [...effects.keys()].filter((groupId) => !groups.includes(groupId));
     // A change in a slot that the unit has not locked would be missing beside the rest of it.
     invariant(lost.length === 0, 'a unit changed keys of slots that it has not locked', { id, lost });

@@ -4,7 +4,7 @@
  * No slot runs a unit, so the node's replicas hand such requests over (replicas/replicas.ts). All that a unit's safety needs is in the logs. This
  * node's memory only says which units may still commit in the term that it leads.
  */
-
+import { invariant } from '../../assert.js';
 import { SHARED_LOCKS_LEVEL, UNLOGGED_READS_LEVEL } from '../../cluster/features.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import { keyElsewhere } from '../../commands/databases.js';
@@ -276,6 +276,8 @@ export class Units implements UnitDriver {
     const { env, machine, node } = this.host;
     const home = slot.descriptor.groupId;
     const topology = node.topology();
+    const mayBeOne = units.length === 1 || units.every(({ unit }) => unit.watched.length === 0);
+    invariant(mayBeOne, 'a unit with watched keys is in a batch', { home, units: units.length });
     const unit: Unit = {
       kind: 'unit',
       watched: units[0]!.unit.watched,

@@ -7,6 +7,7 @@
  *
  * Earlier versions read `topology.json` alone. A node that stops writes it whole for them.
  */
+import { invariant } from '../../assert.js';
 import type { Topology } from '../../cluster/topology.js';
 import { changeBetween, type TopologyChange, withChange } from '../../cluster/topology-change.js';
 import { isDiskFull } from '../../storage/disk-full.js';
@@ -61,7 +62,14 @@ export class TopologyFile {
   /** Durable when it resolves. May be called again after it has found the disk full. */
   async save(topology: Topology): Promise<void> {
     const { files, saved, roomBytes } = this;
-    if (saved === undefined || roomBytes < FILE_BYTES_MIN) return this.saveWhole(topology);
+    // It is the saved one if the disk was found full while old changes were removed.
+    if (saved === undefined || saved === topology || roomBytes < FILE_BYTES_MIN)
+      return this.saveWhole(topology);
+    // The next start would take such a change for damage.
+    invariant(topology.epoch > saved.epoch, 'a topology is saved after a newer one', {
+      epoch: topology.epoch,
+      saved: saved.epoch,
+    });
     const bytes = jsonBytes(changeBetween(saved, topology));
     if (bytes.length > roomBytes) return this.saveWhole(topology);
     if (this.changes === 0) {

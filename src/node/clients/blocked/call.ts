@@ -12,6 +12,7 @@
  * - A timeout is answered at once, but not before each key was tried once, nor while a request that may take an element is under way.
  * - No command is sent for a client that has disconnected, and it is removed from all wait queues.
  */
+import { invariant } from '../../../assert.js';
 import type { Env, Timer } from '../../../env.js';
 import { type Answer, CLOSE, type Ending } from '../../../resp/handler.js';
 import { error, NULL_ARRAY, type Reply } from '../../../resp/reply.js';
@@ -183,6 +184,10 @@ export class BlockedCall implements Blocked {
 
   /** `leader`: the leader that has queued the client, if the command found nothing. */
   private answered(part: Part, asked: 'command' | 'look', outcome: RouteOutcome, leader?: Leadership): void {
+    invariant(this.asked === part, 'a blocked call has two requests under way', {
+      groupId: part.groupId,
+      part: part.number,
+    });
     this.asked = undefined;
     if (outcome.kind === 'refused' && outcome.why === 'moved') return this.moved(part.groupId);
     if (outcome.kind === 'refused' && PASSING.has(outcome.why)) return this.refused(part, asked, outcome);
