@@ -67,3 +67,13 @@ export function pause(env: Pick<Env, 'after'>, delayMs: number): Promise<void> {
     env.after(delayMs, resolve);
   });
 }
+
+/** Runs `run` every so often until it is cancelled, the first time after one interval. */
+export function every(env: Pick<Env, 'after'>, intervalMs: number, run: () => void): Timer {
+  const tick = (): void => {
+    timer = env.after(intervalMs, tick);
+    run();
+  };
+  let timer = env.after(intervalMs, tick);
+  return { cancel: () => timer.cancel() };
+}

@@ -1,32 +1,25 @@
 /**
  * Logs what the node waits for, whenever that changes: after a restart operators look into the log.
  */
-import type { Env, Timer } from '../../env.js';
+import { type Env, every, type Timer } from '../../env.js';
 
 /** Interval between two checks, long enough that most elections are not logged. */
 const LOOK_MS = 3000;
 
 export class WaitingLog {
   private said = '';
-  private timer: Timer | undefined;
+  private readonly timer: Timer;
 
   constructor(
     private readonly env: Env,
     /** What the node waits for, in words; empty: nothing. */
     private readonly waiting: () => string,
   ) {
-    this.arm();
+    this.timer = every(env, LOOK_MS, () => this.look());
   }
 
   close(): void {
-    this.timer?.cancel();
-  }
-
-  private arm(): void {
-    this.timer = this.env.after(LOOK_MS, () => {
-      this.arm();
-      this.look();
-    });
+    this.timer.cancel();
   }
 
   private look(): void {

@@ -4,7 +4,7 @@
  * It keeps no state that a crash could lose: membership-plan.ts decides from the current configuration. A step that Raft refuses is tried again
  * in the next round.
  */
-import type { Env, Timer } from '../../env.js';
+import { type Env, every, type Timer } from '../../env.js';
 import type { MemberId } from '../../raft/message.js';
 import { nodeOf } from '../../slot/model/descriptor.js';
 import { type MembershipStep, planMembers } from '../world/membership-plan.js';
@@ -46,10 +46,7 @@ export class Memberships {
   constructor(private readonly parts: MembershipsParts) {}
 
   start(): void {
-    this.timer = this.parts.env.after(LOOK_MS, () => {
-      this.start();
-      this.look();
-    });
+    this.timer = every(this.parts.env, LOOK_MS, () => this.look());
   }
 
   close(): void {

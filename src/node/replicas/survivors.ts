@@ -4,7 +4,7 @@
  *
  * The order stays in the topology. It is carried out as long as the member's own configuration still has a member that was given up, so only once.
  */
-import type { Env, Timer } from '../../env.js';
+import { type Env, every, type Timer } from '../../env.js';
 import { everyMember } from '../world/members.js';
 import type { TopologyView } from '../world/topology.js';
 import type { Replicas } from './replicas.js';
@@ -23,10 +23,7 @@ export class Survivors {
   constructor(private readonly parts: SurvivorsParts) {}
 
   start(): void {
-    this.timer = this.parts.env.after(LOOK_MS, () => {
-      this.start();
-      this.look();
-    });
+    this.timer = every(this.parts.env, LOOK_MS, () => this.look());
   }
 
   close(): void {

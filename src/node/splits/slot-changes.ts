@@ -4,7 +4,7 @@
  * An aborted attempt leaves nothing in memory: this node or another leader tries again later.
  */
 import type { Cut, Merge } from '../../cluster/topology.js';
-import type { Timer } from '../../env.js';
+import { every, type Timer } from '../../env.js';
 import type { NodeSlot } from '../world/node-slot.js';
 import type { TopologyView } from '../world/topology.js';
 import { canMerge, isMerged, merge } from './merges.js';
@@ -33,8 +33,7 @@ export class SlotChanges {
   constructor(private readonly parts: SlotChangesParts) {}
 
   start(): void {
-    this.timer = this.parts.env.after(LOOK_MS, () => {
-      this.start();
+    this.timer = every(this.parts.env, LOOK_MS, () => {
       for (const groupId of this.parts.topology().changingGroupIds()) {
         const slot = this.parts.replicas.get(groupId);
         if (slot?.isLeader) this.look(slot);
