@@ -90,11 +90,11 @@ const TYPES_ONLY: Readonly<Record<string, string>> = { rpc: 'raft' };
 
 /** A word that begins with a byte that begins no command's name. Beside what nodes ask each other a folder's lock has such a name. */
 const WRITTEN_NAME = /['"`]\\(?:0|x00|x01)[a-z$]/;
-const WITH_WRITTEN_NAMES = ['folder-lock.ts', 'node/routing/asked.ts'];
+const WITH_WRITTEN_NAMES = ['folder-lock.ts', 'node/routing/payload.ts'];
 /** Steps, users and units are written as commands: that is known where logs and messages are written, read and shown, and nowhere else. */
 const CODECS: Readonly<Record<string, readonly string[]>> = {
   'slot/model/step-codec.ts': ['slot/model/group-codec.ts', 'slot/model/kept-units.ts'],
-  'slot/model/group-codec.ts': ['node/disk/binlog-dump.ts', 'node/routing/asked.ts', 'slot/model/entry.ts'],
+  'slot/model/group-codec.ts': ['node/disk/binlog-dump.ts', 'node/routing/payload.ts', 'slot/model/entry.ts'],
 };
 
 /** Where the same inputs must give the same run. */

@@ -11,7 +11,7 @@ import { u32 } from '../bytes.js';
 import type { GroupInfo, Topology } from '../cluster/topology.js';
 import type { Env } from '../env.js';
 import { pushAll } from '../lists.js';
-import { descriptorOf } from '../node/replicas/births.js';
+import { descriptorOf } from '../node/replicas/new-members.js';
 import { IDENTITY_FILE, identityRow, TOPOLOGY_FILE } from '../node/world/data-folder.js';
 import { writeJson } from '../node/world/json-files.js';
 import { newId } from '../pm/catalog.js';

@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict';
 import type { TableInfo } from '../../src/cluster/topology.js';
 import { gate, type Request } from '../../src/commands/table.js';
-import { type Asked, writtenAsked } from '../../src/node/routing/asked.js';
 import { Forwarder, type Leadership, type RemovalAnswer } from '../../src/node/routing/forwarder.js';
 import { Leaders } from '../../src/node/routing/leaders.js';
+import { type Asked, writtenAsked } from '../../src/node/routing/payload.js';
 import type { CommandSender, RouteOutcome } from '../../src/node/routing/route.js';
 import { Router } from '../../src/node/routing/router.js';
 import { SessionQueue } from '../../src/node/routing/session-queue.js';

@@ -14,7 +14,7 @@ import { ClientSession, type Port, type SessionHost } from '../../src/node/clien
 import { Users } from '../../src/node/clients/users.js';
 import type { ProcessFigures } from '../../src/node/measures/process-figures.js';
 import { nodeView } from '../../src/node/ops/node-view.js';
-import type { Asked } from '../../src/node/routing/asked.js';
+import type { Asked } from '../../src/node/routing/payload.js';
 import { SessionQueue } from '../../src/node/routing/session-queue.js';
 import type { TableCommand } from '../../src/node/routing/unit.js';
 import { TopologyView } from '../../src/node/world/topology.js';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { FormatError } from '../../src/bytes.js';
-import { type Asked, isAtomic, readAsked, writtenAsked } from '../../src/node/routing/asked.js';
+import { type Asked, isAtomic, readAsked, writtenAsked } from '../../src/node/routing/payload.js';
 import {
   decodeReplyMessage,
   decodeRequest,

@@ -15,7 +15,7 @@ import type { Reply } from '../../resp/reply.js';
 import { isLoopback } from '../../rpc/credentials.js';
 import { clientLine } from '../measures/client-line.js';
 import { LOADING, NOT_AUTHENTICATED, replyTo } from '../routing/answers.js';
-import type { ScriptUserOf } from '../routing/ask.js';
+import type { ScriptUserOf } from '../routing/send-unit.js';
 import { SessionQueue } from '../routing/session-queue.js';
 import { countAcks } from '../routing/waits.js';
 import type { TopologyView } from '../world/topology.js';

@@ -15,8 +15,8 @@ import { array, error, NULL_ARRAY, OK, type Reply, simple } from '../../resp/rep
 import type { CommandGroup } from '../../slot/model/group.js';
 import { groupOfKey } from '../../slot/model/layout.js';
 import { CROSS_SLOT, replyTo } from '../routing/answers.js';
-import { type Asked, askUnit, type ScriptUserOf, type UnitHost } from '../routing/ask.js';
 import { MOVED, type RouteOutcome } from '../routing/route.js';
+import { type Asked, askUnit, type ScriptUserOf, type UnitHost } from '../routing/send-unit.js';
 import type { SessionQueue } from '../routing/session-queue.js';
 import { askSlot } from '../routing/session-queue.js';
 import type { Watched } from '../routing/unit.js';

@@ -7,8 +7,8 @@
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Request } from '../../commands/table.js';
 import { replyTo } from '../routing/answers.js';
-import { askUnit, type ScriptUserOf, type UnitHost } from '../routing/ask.js';
 import type { RouteOutcome } from '../routing/route.js';
+import { askUnit, type ScriptUserOf, type UnitHost } from '../routing/send-unit.js';
 import type { SessionQueue } from '../routing/session-queue.js';
 
 interface LinedUp {

@@ -17,10 +17,10 @@ import type { Interval } from '../../slot/model/position.js';
 import type { AckAnswer, AckQuestion } from '../../slot/requests/acks.js';
 import type { Outcome, SlotRequest } from '../../slot/requests/request.js';
 import type { Tracer } from '../measures/tracer.js';
-import type { Asked } from './asked.js';
 import { BlockedCalls } from './blocked-calls.js';
 import { LargeReplies } from './large-replies.js';
 import { type ForwardedRequest, type ForwardOutcome, type Leadership, Outstanding } from './outstanding.js';
+import type { Asked } from './payload.js';
 import { PeerRequests } from './peer-requests.js';
 import {
   decodeReplyMessage,

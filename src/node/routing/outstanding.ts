@@ -15,7 +15,7 @@ import type { NodeId } from '../../rpc/transport.js';
 import type { Outcome, RefusalReason, SlotRequest } from '../../slot/requests/request.js';
 import { StallTimeout } from '../../slot/requests/stall-timeout.js';
 import type { FollowedRequest } from '../measures/tracer.js';
-import type { Asked } from './asked.js';
+import type { Asked } from './payload.js';
 import { recognized } from './wire.js';
 
 export interface Leadership {

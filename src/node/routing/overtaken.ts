@@ -5,7 +5,7 @@
  * at the other slot, as long as only requests for other keys have overtaken it.
  */
 import { gate } from '../../commands/table.js';
-import type { Asked } from './asked.js';
+import type { Asked } from './payload.js';
 
 export interface Ordered {
   readonly kind: 'read' | 'write';

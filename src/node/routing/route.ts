@@ -7,8 +7,8 @@ import type { Reply } from '../../resp/reply.js';
 import type { LogPlace } from '../../slot/apply/applier.js';
 import type { Interval } from '../../slot/model/position.js';
 import type { RefusalReason } from '../../slot/requests/request.js';
-import type { Asked } from './asked.js';
 import type { Leadership } from './forwarder.js';
+import type { Asked } from './payload.js';
 
 /** How a request ended for the client. `refused`: definitely not done. */
 export type RouteOutcome =

@@ -34,7 +34,7 @@ import { decodeArgv, decodeList, encodeArgv } from '../../slot/model/lists.js';
 import { decodeInterval, encodeInterval, type Interval } from '../../slot/model/position.js';
 import type { RefusalReason } from '../../slot/requests/request.js';
 import { CONTEXT_BYTES } from '../measures/tracer.js';
-import { type Asked, isAtomic, readAsked, writtenAsked } from './asked.js';
+import { type Asked, isAtomic, readAsked, writtenAsked } from './payload.js';
 
 const VERSION = 1;
 /** The forms of an `execute`, and the flags added to them for a trace and for an interval. */
