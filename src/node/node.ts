@@ -29,7 +29,7 @@ import type { ServingView } from './clients/session-host.js';
 import { Users } from './clients/users.js';
 import { openNodeBinlog } from './disk/open-binlog.js';
 import { openNodeEngine } from './disk/open-engine.js';
-import { DiskWatch, lookForRoom } from './disk/watch.js';
+import { DiskWatch, sampleSpaceDuringStart } from './disk/watch.js';
 import { Tracer } from './measures/tracer.js';
 import { HeartbeatContent } from './peers/heartbeat-content.js';
 import { NodeHeartbeat } from './peers/node-heartbeat.js';
@@ -237,8 +237,8 @@ export class Node implements SessionHost {
     );
     if (recovery.replicasMayBeMissing) replicas.unidentified.suspect(damage[0]!);
     const stored = await finishInstalls(engine, states, recovery.replicas.values());
-    const stopLooking = lookForRoom({ env, binlog });
-    await node.start(recovery.replicas, stored).finally(stopLooking);
+    const stopSampling = sampleSpaceDuringStart({ env, binlog });
+    await node.start(recovery.replicas, stored).finally(stopSampling);
     return node;
   }
 
@@ -398,8 +398,8 @@ export class Node implements SessionHost {
     const view = new TopologyView(topology, this.topologyView);
     this.leaders.membersChanged(view.changedGroupIds, (id) => this.replicas.leadership(id));
     this.topologyView = view;
-    this.databases.look();
-    this.users.look();
+    this.databases.topologyChanged();
+    this.users.topologyChanged();
     this.reporter.epochChanged();
     await this.follow();
   }
@@ -456,7 +456,7 @@ export class Node implements SessionHost {
     this.snapshots.slotChanged(slot);
     this.manager.changed(slot);
     this.leaders.learn(slot.descriptor.groupId, this.replicas.leadership(slot.descriptor.groupId));
-    this.readiness.look();
+    this.readiness.update();
     this.reporter.soon();
   }
 

@@ -351,8 +351,8 @@ class NodeProcess {
     // EarlyHost stands in only until the node is open: later sessions use the node directly.
     const own = new ClientSession(this.host.node ?? this.host, connection, kind);
     const session = this.node?.router.tracer?.around(own) ?? own;
-    const isStranger = !isLoopback(connection.remoteAddress.replace(/:\d+$/, ''));
-    return this.host.view.settings.protectedMode && isStranger ? admitGuarded(session, this.host) : session;
+    const isRemote = !isLoopback(connection.remoteAddress.replace(/:\d+$/, ''));
+    return this.host.view.settings.protectedMode && isRemote ? admitGuarded(session, this.host) : session;
   }
 
   private connections(): number {

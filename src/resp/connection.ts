@@ -21,7 +21,7 @@ import type { Protocol } from './encoder.js';
 import type { FairScheduler } from './fair-scheduler.js';
 import type { ConnectionOptions, Ending, RequestHandler } from './handler.js';
 import type { HeldReplies } from './held-replies.js';
-import type { Place } from './outgoing.js';
+import type { ReplyPlace } from './outgoing.js';
 import { Outgoing } from './outgoing.js';
 import { ProtocolError, RequestParser } from './parser.js';
 import { error, type Reply } from './reply.js';
@@ -56,8 +56,8 @@ export class Connection {
   private speaks: Protocol = 2;
   private readonly outgoing: Outgoing;
   /** The request that is being handed to the handler, and the one that holds up the parsing. */
-  private starting: Place | undefined;
-  private held: Place | undefined;
+  private starting: ReplyPlace | undefined;
+  private held: ReplyPlace | undefined;
   private turnDue = false;
   private sendDue = false;
   private inTurn = false;
@@ -272,7 +272,7 @@ export class Connection {
     if (verdict === 'hold' && !place.answered) this.held = place;
   }
 
-  private answer(place: Place, ending: Ending): void {
+  private answer(place: ReplyPlace, ending: Ending): void {
     if (this.state === 'closed') return;
     if (ending.kind === 'close') this.closeAfterReplies();
     const isBearable = this.outgoing.fill(place, ending);

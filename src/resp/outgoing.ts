@@ -71,12 +71,12 @@ export class Outgoing {
     );
   }
 
-  take(protocol: Protocol, argumentCount: number): Place {
+  take(protocol: Protocol, argumentCount: number): ReplyPlace {
     return this.replies.take(protocol, argumentCount);
   }
 
   /** False when more is waiting for the client than is kept for any. */
-  fill(place: Place, ending: Ending): boolean {
+  fill(place: ReplyPlace, ending: Ending): boolean {
     this.replies.fill(place, ending);
     this.reportHeld();
     return this.unreadBytes <= this.limits.replyBytesMax;
@@ -91,7 +91,7 @@ export class Outgoing {
     return replies.pushedBytes <= limits.pushBytesMax;
   }
 
-  isFront(place: Place): boolean {
+  isFront(place: ReplyPlace): boolean {
     return this.replies.isFront(place);
   }
 
@@ -177,7 +177,7 @@ export class Outgoing {
 // `waitingBytes` is the sum of the estimated sizes of what is filled in and has not left, `pushedBytes` the part of it that was pushed;
 // `argumentsInFlight` are those of the requests whose places are not filled in.
 
-export interface Place {
+export interface ReplyPlace {
   /** The protocol of the connection when the request came. */
   protocol: Protocol;
   answered: boolean;
@@ -200,7 +200,7 @@ const EXPECTATION_KEPT = 7 / 8;
 const TRIM_LENGTH = 512;
 
 class ReplyQueue {
-  private places: Place[] = [];
+  private places: ReplyPlace[] = [];
   /** Index of the first place that has not been sent. */
   private front = 0;
   private waiting = 0;
@@ -256,12 +256,12 @@ class ReplyQueue {
     return this.places[this.front]!.bytes > STEP_BYTES || this.places[this.front]!.steps !== undefined;
   }
 
-  isFront(place: Place): boolean {
+  isFront(place: ReplyPlace): boolean {
     return this.places[this.front] === place;
   }
 
-  take(protocol: Protocol, argumentCount: number): Place {
-    const place: Place = {
+  take(protocol: Protocol, argumentCount: number): ReplyPlace {
+    const place: ReplyPlace = {
       protocol,
       answered: false,
       argumentCount,
@@ -279,7 +279,7 @@ class ReplyQueue {
   /** `behindAll`: also behind the replies to come. */
   push(message: Reply, protocol: Protocol, behindAll: boolean): void {
     const bytes = replyBytes(message);
-    const place: Place = {
+    const place: ReplyPlace = {
       protocol,
       answered: true,
       argumentCount: 0,
@@ -298,7 +298,7 @@ class ReplyQueue {
     this.waiting += bytes;
   }
 
-  fill(place: Place, ending: Ending): void {
+  fill(place: ReplyPlace, ending: Ending): void {
     invariant(!place.answered, 'a request was answered twice');
     place.answered = true;
     this.answered += 1;
@@ -332,7 +332,7 @@ class ReplyQueue {
     this.leave(place);
   }
 
-  private leave(place: Place): void {
+  private leave(place: ReplyPlace): void {
     this.front += 1;
     if (place.isPush) this.pushes -= 1;
     else this.answered -= 1;
@@ -343,7 +343,7 @@ class ReplyQueue {
     this.trim();
   }
 
-  private written(place: Place, bytes: number): void {
+  private written(place: ReplyPlace, bytes: number): void {
     place.bytes -= bytes;
     this.waiting -= bytes;
     if (place.isPush) this.pushed -= bytes;

@@ -117,7 +117,7 @@ export class DiskRoom {
   }
 
   /** Takes a sample. A waiting write is tried again if there is space. */
-  async look(): Promise<void> {
+  async sample(): Promise<void> {
     await this.gauge.sample();
     const { waiting } = this;
     if (waiting === undefined || this.gauge.freeBytes < waiting.bytes) return;

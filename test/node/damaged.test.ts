@@ -145,7 +145,7 @@ test('a damaged replica says nothing, is told as lost, and goes on the word of a
     desired: () => [SECOND, 2, 3],
     leaders: { of: () => ({ nodeId: 2, term: 3 }) },
     forwarder: {
-      askStanding: (nodeId, _groupId, memberId, _term, say) => {
+      askRemovalProof: (nodeId, _groupId, memberId, _term, say) => {
         assert.equal(memberId, FIRST);
         asked.push(nodeId);
         say(answer);

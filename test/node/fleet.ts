@@ -7,7 +7,7 @@ import type { TableInfo } from '../../src/cluster/topology.js';
 import { gate, type Request } from '../../src/commands/table.js';
 import { Forwarder, type Leadership, type RemovalAnswer } from '../../src/node/routing/forwarder.js';
 import { Leaders } from '../../src/node/routing/leaders.js';
-import { type Asked, writtenAsked } from '../../src/node/routing/payload.js';
+import { encodePayload, type Payload } from '../../src/node/routing/payload.js';
 import type { CommandSender, RouteOutcome } from '../../src/node/routing/route.js';
 import { Router } from '../../src/node/routing/router.js';
 import { SessionQueue } from '../../src/node/routing/session-queue.js';
@@ -31,7 +31,7 @@ export interface Sent {
 
 export interface LocalCall {
   readonly groupId: number;
-  readonly request: SlotRequest<Reply, Asked>;
+  readonly request: SlotRequest<Reply, Payload>;
   readonly expectedTerm: number;
   readonly words: string;
 }
@@ -50,7 +50,7 @@ export class Fleet {
   /** What the own replica says of itself. */
   ownView: Leadership = { nodeId: 0, term: 0 };
   /** What the own replica says of any member. */
-  ownStanding: RemovalAnswer = { verdict: 'unknown', term: 0 };
+  ownVerdict: RemovalAnswer = { verdict: 'unknown', term: 0 };
   /** What the own replicas say to WAIT. */
   onAcks: (question: AckQuestion) => void = (question) => question.answer({ kind: 'refused' });
   /** Serves what reaches the own replicas. */
@@ -65,13 +65,13 @@ export class Fleet {
   constructor(settings = { requestTimeoutMs: 5000, noLeaderTimeoutMs: 2000 }) {
     const slots = {
       readNow: (_groupId: number, session: string) => this.onReadNow(session),
-      execute: (groupId: number, request: SlotRequest<Reply, Asked>, expectedTerm: number): void => {
-        const call = { groupId, request, expectedTerm, words: text(writtenAsked(request.group)[0]!) };
+      execute: (groupId: number, request: SlotRequest<Reply, Payload>, expectedTerm: number): void => {
+        const call = { groupId, request, expectedTerm, words: text(encodePayload(request.group)[0]!) };
         this.local.push(call);
         this.onLocal?.(call);
       },
       leadership: () => this.ownView,
-      standing: () => this.ownStanding,
+      removalProof: () => this.ownVerdict,
       askAcks: (_groupId: number, question: AckQuestion) => this.onAcks(question),
       leave: () => {},
     };
@@ -164,7 +164,7 @@ export class Fleet {
     if (lane !== 'request' || this.unreachable.has(to)) return false;
     const request = decodeRequest(bytes);
     if (request.kind === 'execute') {
-      this.sent.push({ peer: to, request, words: text(writtenAsked(request.group)[0]!) });
+      this.sent.push({ peer: to, request, words: text(encodePayload(request.group)[0]!) });
       return true;
     }
     this.questions.push(to);

@@ -38,7 +38,7 @@ function serving(bytesMax = Number.POSITIVE_INFINITY): Served {
     execute: (_groupId: number, request: SlotRequest<Reply>, expectedTerm: number): void =>
       void requests.push({ request, expectedTerm }),
     leadership: () => ({ nodeId: 9, term: 4 }),
-    standing: (groupId: number, memberId: number) => ({
+    removalProof: (groupId: number, memberId: number) => ({
       verdict: groupId === 7 && memberId === 4294967298 ? ('removed' as const) : ('unknown' as const),
       term: 4,
     }),
@@ -115,14 +115,14 @@ test('the question who leads is answered from the own replica', () => {
 
 test('the question of a member is answered from the own replica; the answer goes to who asked, once', async () => {
   const { forwarder, replies } = serving();
-  const question = { kind: 'standing', requestId: 1, groupId: 7, memberId: 4294967298, term: 3 } as const;
+  const question = { kind: 'removalProof', requestId: 1, groupId: 7, memberId: 4294967298, term: 3 } as const;
   forwarder.onRequest(5, encodeRequest(question));
   forwarder.onRequest(5, encodeRequest({ ...question, requestId: 2, memberId: 2 }));
   assert.deepEqual(
     replies.map(({ message }) => message),
     [
-      { kind: 'standing', requestId: 1, verdict: 'removed', term: 4 },
-      { kind: 'standing', requestId: 2, verdict: 'unknown', term: 4 },
+      { kind: 'removalProof', requestId: 1, verdict: 'removed', term: 4 },
+      { kind: 'removalProof', requestId: 2, verdict: 'unknown', term: 4 },
     ],
   );
   const clock = new VirtualClock();
@@ -131,7 +131,7 @@ test('the question of a member is answered from the own replica; the answer goes
   const asking = new Forwarder(clock.env(1).env, { send, unsentBytes: () => 0 }, {} as LocalSlots, 5000);
   const heard: string[] = [];
   for (const term of [4, 5]) {
-    asking.askStanding(
+    asking.askRemovalProof(
       2,
       7,
       9,
@@ -139,7 +139,7 @@ test('the question of a member is answered from the own replica; the answer goes
       ({ verdict, term: of }) => void heard.push(`${term}: ${verdict} in ${of}`),
     );
     const { requestId } = decodeRequest(asked.at(-1)!);
-    const answer = encodeReplyMessage({ kind: 'standing', requestId, verdict: 'removed', term });
+    const answer = encodeReplyMessage({ kind: 'removalProof', requestId, verdict: 'removed', term });
     if (term === 5) await clock.pass(1000);
     asking.onReply(answer);
     asking.onReply(answer);

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { catalogue } from '../../src/commands/table.js';
-import { GATES, gatesOf, standingGates } from '../../src/node/clients/gates.js';
+import { activeGates, GATES, gatesOf } from '../../src/node/clients/gates.js';
 import { packageRoot } from '../../src/rpc/package-root.js';
 import { SessionWorld, table } from './session-world.js';
 
@@ -13,7 +13,7 @@ const namesOf = (gates: number): readonly string[] =>
 
 test('an ordinary request passes no gate but that of its own options', () => {
   const { session } = new SessionWorld(table(0, 'default', 1)).connect();
-  const standing = standingGates(session);
+  const standing = activeGates(session);
   assert.deepEqual(namesOf(standing & gatesOf(catalogue.named('get')!)), []);
   assert.deepEqual(namesOf(standing & gatesOf(catalogue.named('set')!)), ['options']);
   assert.deepEqual(namesOf(standing & gatesOf(catalogue.named('incr')!)), []);
@@ -23,7 +23,7 @@ test('a feature puts its gate into the way of the connection that uses it, and t
   const world = new SessionWorld(table(0, 'default', 1));
   const client = world.connect();
   const get = gatesOf(catalogue.named('get')!);
-  const met = (): readonly string[] => namesOf(standingGates(client.session) & get);
+  const met = (): readonly string[] => namesOf(activeGates(client.session) & get);
   await client.send('MULTI');
   assert.deepEqual(met(), ['transaction']);
   await client.send('DISCARD');

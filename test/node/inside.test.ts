@@ -136,9 +136,9 @@ test('LATENCY tells of calls beyond its threshold, the longest of each second, a
     ['command', 50],
     ['fast-command', 20],
   ] as const)
-    world.view.spikes.look(event, ms);
+    world.view.spikes.record(event, ms);
   await world.fleet.clock.pass(5000);
-  world.view.spikes.look('command', 40);
+  world.view.spikes.record('command', 40);
   assert.match(await client.send('LATENCY HISTORY command'), /^\*2\|\*2\|:\d+\|:50\|\*2\|:\d+\|:40$/);
   assert.match(await client.send('LATENCY LATEST'), /\$7\|command\|:\d+\|:40\|:50\|/);
   assert.match(

@@ -80,14 +80,14 @@ test('a node that was stopped itself listens anew before it judges', async () =>
   );
   nodeHeartbeat.start();
   nodeHeartbeat.connected(2);
-  assert.equal(nodeHeartbeat.hearsOldWords, false);
+  assert.equal(nodeHeartbeat.mayReadOldMessages, false);
   lateMs = 60_000;
-  assert.equal(nodeHeartbeat.hearsOldWords, true, 'what waited for it tells of the time before');
+  assert.equal(nodeHeartbeat.mayReadOldMessages, true, 'what waited for it tells of the time before');
   await stand.clock.pass(1200);
-  assert.equal(nodeHeartbeat.hearsOldWords, true);
+  assert.equal(nodeHeartbeat.mayReadOldMessages, true);
   assert.deepEqual(gone, []);
   await stand.clock.pass(900);
-  assert.equal(nodeHeartbeat.hearsOldWords, false);
+  assert.equal(nodeHeartbeat.mayReadOldMessages, false);
   assert.deepEqual(gone, [2]);
 });
 
@@ -97,11 +97,11 @@ test('what time it is in a slot is not learned from words that waited while this
   const replicas = { get: () => slot, diskPressure: { heard: () => {} } } as unknown as Replicas;
   const content = new HeartbeatContent({ monotonicMs: () => 0 }, replicas);
   const frame = { space: AMPLE, stopping: false, busyMs: 0 } as const;
-  for (const hearsOldWords of [true, false])
+  for (const mayReadOldMessages of [true, false])
     content.heard(
       2,
-      { ...frame, times: [{ groupId: 1, timeMs: hearsOldWords ? 5 : 7 }] },
-      { reported: () => {}, hearsOldWords },
+      { ...frame, times: [{ groupId: 1, timeMs: mayReadOldMessages ? 5 : 7 }] },
+      { reported: () => {}, mayReadOldMessages },
     );
   assert.deepEqual(told, [7]);
 });

@@ -235,8 +235,8 @@ test('only a leader that has applied an entry of its term, under a plain configu
   const ground = new Ground();
   await ground.desired(undefined, [SELF]);
   const stranger = memberOf(9, 3);
-  const standing = (): RemovalAnswer => ground.replicas.standing(GROUP, stranger, 0);
-  assert.equal(ground.replicas.standing(GROUP + 1, stranger, 0).verdict, 'unknown', 'no replica here');
+  const standing = (): RemovalAnswer => ground.replicas.removalProof(GROUP, stranger, 0);
+  assert.equal(ground.replicas.removalProof(GROUP + 1, stranger, 0).verdict, 'unknown', 'no replica here');
   assert.equal(standing().verdict, 'unknown', 'no leader yet');
   ground.binlog.prompt = false;
   await ground.clock.pass(5000);
@@ -252,16 +252,20 @@ test('only a leader that has applied an entry of its term, under a plain configu
   await ground.clock.pass(20);
   assert.equal(slot.status.lastIndex, lastIndex + 1, 'so it adds one');
   assert.deepEqual(standing(), { verdict: 'removed', term: slot.status.term });
-  assert.equal(ground.replicas.standing(GROUP, memberOf(SELF, 0), 0).verdict, 'member');
+  assert.equal(ground.replicas.removalProof(GROUP, memberOf(SELF, 0), 0).verdict, 'member');
   const learner = memberOf(2, 1);
   slot.proposeConfiguration({ add: [], addLearners: [learner], remove: [], transition: 'auto' });
   await ground.clock.pass(20);
-  assert.equal(ground.replicas.standing(GROUP, learner, 0).verdict, 'member', 'a learner belongs to it');
+  assert.equal(ground.replicas.removalProof(GROUP, learner, 0).verdict, 'member', 'a learner belongs to it');
   slot.proposeConfiguration({ add: [], addLearners: [], remove: [learner], transition: 'auto' });
   await ground.clock.pass(20);
-  assert.equal(ground.replicas.standing(GROUP, learner, 0).verdict, 'unknown', 'proven is one that names it');
+  assert.equal(
+    ground.replicas.removalProof(GROUP, learner, 0).verdict,
+    'unknown',
+    'proven is one that names it',
+  );
   await ground.clock.pass(20);
-  assert.equal(ground.replicas.standing(GROUP, learner, 0).verdict, 'removed');
+  assert.equal(ground.replicas.removalProof(GROUP, learner, 0).verdict, 'removed');
   slot.proposeConfiguration({ add: [learner], addLearners: [], remove: [], transition: 'joint' });
   await ground.clock.pass(20);
   assert.ok(slot.status.configuration.votersOutgoing.length > 0);
@@ -275,7 +279,7 @@ test('a removed member in a term that its group never heard of is not stuck: the
   const slot = ground.replicas.get(GROUP)!;
   const { term } = slot.status;
   const stranger = memberOf(9, 3);
-  const ask = (): RemovalAnswer => ground.replicas.standing(GROUP, stranger, term + 3);
+  const ask = (): RemovalAnswer => ground.replicas.removalProof(GROUP, stranger, term + 3);
   assert.equal(ask().verdict, 'unknown');
   await ground.clock.pass(20);
   assert.deepEqual(ask(), { verdict: 'removed', term });
@@ -283,7 +287,7 @@ test('a removed member in a term that its group never heard of is not stuck: the
   assert.equal(ask().verdict, 'unknown', 'in another term it is confirmed anew');
   await ground.clock.pass(20);
   assert.deepEqual(ask(), { verdict: 'removed', term: term + 4 });
-  assert.equal(ground.replicas.standing(GROUP, memberOf(SELF, 0), term + 99).verdict, 'member');
+  assert.equal(ground.replicas.removalProof(GROUP, memberOf(SELF, 0), term + 99).verdict, 'member');
   assert.equal(slot.status.term, term + 4, "a member's term comes by its own messages");
 });
 
@@ -317,7 +321,7 @@ test('a replica that is not wished asks, the leader it knows and others by turns
     desired: () => wished,
     leaders: { of: () => ({ nodeId: 3, term: 5 }) },
     forwarder: {
-      askStanding: (nodeId, groupId, memberId, term, say) => {
+      askRemovalProof: (nodeId, groupId, memberId, term, say) => {
         assert.deepEqual([groupId, memberId, term], [GROUP, FIRST, 5]);
         asked.push(nodeId);
         say(onlyLeader === undefined || onlyLeader === nodeId ? answer : { verdict: 'unknown', term: 0 });

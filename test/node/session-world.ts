@@ -8,13 +8,13 @@ import type { NodeInfo, TableInfo, UserChange, UserInfo } from '../../src/cluste
 import type { Args } from '../../src/commands/command.js';
 import { Channels } from '../../src/node/channels/channels.js';
 import { Access } from '../../src/node/clients/access.js';
-import { standingGates } from '../../src/node/clients/gates.js';
+import { activeGates } from '../../src/node/clients/gates.js';
 import { SharedScripts } from '../../src/node/clients/scripts.js';
 import { ClientSession, type Port, type SessionHost } from '../../src/node/clients/session.js';
 import { Users } from '../../src/node/clients/users.js';
 import type { ProcessFigures } from '../../src/node/measures/process-figures.js';
 import { nodeView } from '../../src/node/ops/node-view.js';
-import type { Asked } from '../../src/node/routing/payload.js';
+import type { Payload } from '../../src/node/routing/payload.js';
 import { SessionQueue } from '../../src/node/routing/session-queue.js';
 import type { TableCommand } from '../../src/node/routing/unit.js';
 import { TopologyView } from '../../src/node/world/topology.js';
@@ -150,7 +150,7 @@ export class SessionWorld {
       featureLevel,
       users,
     });
-    this.users.look();
+    this.users.topologyChanged();
     for (const { group } of this.topology.groups()) this.fleet.leads(SELF, 1, group.groupId);
   }
 
@@ -209,7 +209,7 @@ export class SessionWorld {
   }
 }
 
-function commandsOf(asked: Asked): readonly Omit<TableCommand, 'tableId'>[] {
+function commandsOf(asked: Payload): readonly Omit<TableCommand, 'tableId'>[] {
   assert.ok(asked.kind !== 'step');
   if (asked.kind === 'unit') return asked.commands;
   return asked.commands.map((argv, at) => ({ argv, user: asked.users?.[at] }));
@@ -218,7 +218,7 @@ function commandsOf(asked: Asked): readonly Omit<TableCommand, 'tableId'>[] {
 /** Whatever has happened since its last request: no gate is missing that should stand in its way. */
 class WatchedSession extends ClientSession {
   override execute(argv: Args, answer: Answer): 'go' | 'hold' {
-    assert.equal(standingGates(this) & ~this.standing, 0, `a gate is missing before ${argv.join(' ')}`);
+    assert.equal(activeGates(this) & ~this.activeGateSet, 0, `a gate is missing before ${argv.join(' ')}`);
     return super.execute(argv, answer);
   }
 }

@@ -198,8 +198,8 @@ test('a lock goes whose unit had its home in a slot that is being merged and ans
     () => false,
     () => false,
   );
-  orphans.look();
-  orphans.look();
+  orphans.sweep();
+  orphans.sweep();
   await new Promise(setImmediate);
   assert.deepEqual(asked, ['1 finish']);
 });

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { FormatError } from '../../src/bytes.js';
-import { type Asked, isAtomic, readAsked, writtenAsked } from '../../src/node/routing/payload.js';
+import { decodePayload, encodePayload, isAtomic, type Payload } from '../../src/node/routing/payload.js';
 import {
   decodeReplyMessage,
   decodeRequest,
@@ -25,7 +25,7 @@ const command = fc
 const request: fc.Arbitrary<WireRequest> = fc.oneof(
   fc.record({ kind: fc.constant('leader' as const), requestId: id, groupId: id }, PLAIN),
   fc.record(
-    { kind: fc.constant('standing' as const), requestId: id, groupId: id, memberId: id, term: id },
+    { kind: fc.constant('removalProof' as const), requestId: id, groupId: id, memberId: id, term: id },
     PLAIN,
   ),
   fc.record(
@@ -53,7 +53,7 @@ const reply: fc.Arbitrary<WireReply> = fc.oneof(
   fc.record({ kind: fc.constant('leader' as const), requestId: id, leaderNodeId: id, term: id }, PLAIN),
   fc.record(
     {
-      kind: fc.constant('standing' as const),
+      kind: fc.constant('removalProof' as const),
       requestId: id,
       verdict: fc.constantFrom('unknown' as const, 'member' as const, 'removed' as const),
       term: id,
@@ -120,9 +120,14 @@ test('cut or tampered messages, and noise, throw FormatError or mean something; 
 });
 
 test('a verdict that this version does not know proves nothing', () => {
-  const sent = encodeReplyMessage({ kind: 'standing', requestId: 1, verdict: 'removed', term: 9 });
+  const sent = encodeReplyMessage({ kind: 'removalProof', requestId: 1, verdict: 'removed', term: 9 });
   sent[3] = 77;
-  assert.deepEqual(decodeReplyMessage(sent), { kind: 'standing', requestId: 1, verdict: 'unknown', term: 9 });
+  assert.deepEqual(decodeReplyMessage(sent), {
+    kind: 'removalProof',
+    requestId: 1,
+    verdict: 'unknown',
+    term: 9,
+  });
 });
 
 test('a count beyond all reason is a malformed message, not an allocation', () => {
@@ -137,7 +142,7 @@ test('what a client leans on, and units, are said in the words of version 859279
   const eval_ = ['eval', 'return 1', '0'].map((word) => Buffer.from(word));
   const user = { name: 'anna', rights: '+@all' };
   const watched = [{ token: '7:1', keys: [key] }];
-  const cases: readonly (readonly [asked: Asked, lines: readonly string[]])[] = [
+  const cases: readonly (readonly [asked: Payload, lines: readonly string[]])[] = [
     [{ kind: 'atomic', commands: [get], watched }, ['WATCH 7:1 a', 'get a']],
     [
       {
@@ -164,13 +169,13 @@ test('what a client leans on, and units, are said in the words of version 859279
     ],
   ];
   for (const [asked, lines] of cases) {
-    const written = writtenAsked(asked);
+    const written = encodePayload(asked);
     assert.deepEqual(
       written.map((argv) => argv.join(' ')),
       lines,
     );
     assert.ok(isAtomic(asked));
-    assert.deepEqual(readAsked('atomic', written), asked);
+    assert.deepEqual(decodePayload('atomic', written), asked);
   }
 });
 

@@ -1,7 +1,7 @@
 /** The log on a disk without room: nothing is promised, nothing is lost, and it goes on by itself. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { lookForRoom } from '../../src/node/disk/watch.js';
+import { sampleSpaceDuringStart } from '../../src/node/disk/watch.js';
 import { seededRandom } from '../../src/random.js';
 import type { Binlog } from '../../src/storage/binlog/binlog.js';
 import { DiskFull, isDiskFull, SyncFailed } from '../../src/storage/disk-full.js';
@@ -70,7 +70,7 @@ test('what a node writes while it starts goes on when there is room: nobody else
   await leaveRoom(files, 10);
   const birth = watched(binlog.append([descriptor(2)]));
   const clock = new VirtualClock();
-  const stopLooking = lookForRoom({ env: clock.env(1).env, binlog });
+  const stopLooking = sampleSpaceDuringStart({ env: clock.env(1).env, binlog });
   await clock.pass(10_000);
   assert.equal(birth.state, 'waits');
   files.capacityBytes = 2 ** 30;

@@ -64,14 +64,14 @@ export class Announcements {
     if (peer === undefined) return;
     peer.isGone = true;
     this.peers.delete(nodeId);
-    this.look();
+    this.releaseAcknowledged();
   }
 
   heard(nodeId: NodeId, number: number): void {
     const peer = this.peers.get(nodeId);
     if (peer === undefined || number > peer.sent) return;
     peer.heard = number;
-    this.look();
+    this.releaseAcknowledged();
   }
 
   changed(changes: readonly TopicChange[]): void {
@@ -93,7 +93,7 @@ export class Announcements {
     this.waiting.add(one);
   }
 
-  private look(): void {
+  private releaseAcknowledged(): void {
     for (const one of this.waiting) if (one.peers.every(isHeard)) this.goOn(one);
   }
 

@@ -93,9 +93,9 @@ export class Clients implements ClientsView {
   }
 
   /** Closes, after their pending replies, the connections whose user was deleted or has lost the right to a channel that they listen to. */
-  closeStrangers(): void {
+  closeUnauthorized(): void {
     for (const { current, connection, channels } of this.connected.values())
-      if (current.isNobody || (channels.isListening && !current.mayHear(channels.heard)))
+      if (current.isUserDeleted || (channels.isListening && !current.mayHear(channels.heard)))
         connection.closeAfterReplies();
   }
 
@@ -133,7 +133,7 @@ export class Clients implements ClientsView {
 // The `timeout` setting: closes connections that have sent no request for that many seconds. As in Redis, subscribers, blocked clients and
 // monitors are never idle.
 
-const LOOK_EVERY_MS = 1000;
+const IDLE_CHECK_MS = 1000;
 
 class IdleClients {
   /** No timer runs while the setting is off. */
@@ -147,14 +147,14 @@ class IdleClients {
   ) {}
 
   /** Closes idle connections and schedules the next check. Also to be called when the setting has changed. */
-  look(): void {
+  closeIdle(): void {
     this.timer?.cancel();
     const { timeout } = this.settings;
     if (timeout === 0) return;
     const idleSinceMs = this.env.monotonicMs() - timeout * 1000;
     for (const client of this.clients())
       if (client.lastRequestAtMs < idleSinceMs && !isBusy(client)) client.connection.kill();
-    this.timer = this.env.after(LOOK_EVERY_MS, () => this.look());
+    this.timer = this.env.after(IDLE_CHECK_MS, () => this.closeIdle());
   }
 }
 

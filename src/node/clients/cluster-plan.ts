@@ -14,7 +14,7 @@ import type { TopologyView } from '../world/topology.js';
 
 const READ_ONLY = error("READONLY You can't write against a read only replica.");
 
-interface Place {
+interface PlanningNode {
   readonly nodeId: number;
   readonly leaders: Leaders;
   readonly router: Router;
@@ -23,7 +23,7 @@ interface Place {
 
 /** `readsHere`: the client asked for reads from this node's own replica (READONLY). */
 export function clusterPlan(
-  node: Place,
+  node: PlanningNode,
   table: TableInfo,
   request: Request,
   readsHere: boolean,
@@ -48,13 +48,13 @@ export function clusterPlan(
 }
 
 /** The slots that a command without keys covers on this node's cluster port. */
-export function slotsHere(node: Place, table: TableInfo): (slot: number) => boolean {
+export function slotsHere(node: PlanningNode, table: TableInfo): (slot: number) => boolean {
   if (isReplica(node, table)) return () => true;
   return (slot) => node.leaders.of(table.groups[slot]!.groupId)?.nodeId === node.nodeId;
 }
 
 /** Whether CLUSTER SLOTS shows this node as a replica: one other node leads all slots, and this one has a replica of each. */
-function isReplica(node: Place, { groups }: TableInfo): boolean {
+function isReplica(node: PlanningNode, { groups }: TableInfo): boolean {
   const master = node.leaders.of(groups[0]!.groupId)?.nodeId;
   return (
     master !== undefined &&

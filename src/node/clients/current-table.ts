@@ -111,7 +111,7 @@ export class CurrentTable implements Standing {
   }
 
   /** Whether the connection's ACL user has been deleted. */
-  get isNobody(): boolean {
+  get isUserDeleted(): boolean {
     return this.named !== undefined && !this.users.all.has(this.named);
   }
 

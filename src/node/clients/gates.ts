@@ -5,7 +5,7 @@
  * connection only while there is a reason: an ordinary GET passes none, and a feature that nobody uses costs nothing. A request that has passed
  * all gates goes to its slots (slot-requests.ts). docs/architecture.md shows this list as a table.
  *
- * Invariant: a connection's `standing` gates are recomputed after every event that may add one: a new topology, a command that this node
+ * Invariant: a connection's active gates are recomputed after every event that may add one: a new topology, a command that this node
  * answers itself, a pause. A gate that is passed without need lets the request go on.
  */
 import { invariant } from '../../assert.js';
@@ -64,7 +64,7 @@ interface Gate {
   readonly exit: string;
   /** For the statistics. `refuses`: its error counts as a rejection. `fails`: as a failed call. `does`: the gate runs the command. */
   readonly kind: 'refuses' | 'fails' | 'does';
-  stands(client: Client): boolean;
+  isActive(client: Client): boolean;
   concerns(row: CommandRow): boolean;
   pass(client: Client, request: Request, answer: Answer): Verdict;
 }
@@ -77,7 +77,7 @@ export const GATES: readonly Gate[] = [
     while: 'the connection has not shown the password of its table',
     exit: '`NOAUTH`',
     kind: 'refuses',
-    stands: ({ authenticated }) => !authenticated,
+    isActive: ({ authenticated }) => !authenticated,
     concerns: ({ flags }) => !flags.includes('no_auth'),
     pass: ({ authenticated }) => (authenticated ? undefined : NOT_AUTHENTICATED),
   },
@@ -86,16 +86,16 @@ export const GATES: readonly Gate[] = [
     while: 'the client keeps copies of what it reads (`CLIENT TRACKING`)',
     exit: 'none: the keys are noted',
     kind: 'refuses',
-    stands: ({ channels }) => channels.tracking.state !== undefined,
+    isActive: ({ channels }) => channels.tracking.state !== undefined,
     concerns: ({ keepsCaching }) => !keepsCaching,
-    pass: ({ channels }, request) => void channels.tracking.look(request),
+    pass: ({ channels }, request) => void channels.tracking.noteKeys(request),
   },
   {
     name: 'listening',
     while: 'the client listens to channels',
     exit: "`ERR Can't execute`, in RESP2",
     kind: 'refuses',
-    stands: ({ channels }) => channels.isListening,
+    isActive: ({ channels }) => channels.isListening,
     concerns: ({ whileListening }) => !whileListening,
     pass: ({ channels }, request) => channels.refusal(request),
   },
@@ -104,7 +104,7 @@ export const GATES: readonly Gate[] = [
     while: 'users have limited rights (`ACL SETUSER`)',
     exit: '`NOPERM`',
     kind: 'refuses',
-    stands: ({ host }) => host.topology().users !== undefined,
+    isActive: ({ host }) => host.topology().users !== undefined,
     concerns: always,
     pass: (client, request) => denialOf(client.host, client, request),
   },
@@ -113,7 +113,7 @@ export const GATES: readonly Gate[] = [
     while: 'the node opens its data',
     exit: '`LOADING`',
     kind: 'refuses',
-    stands: ({ host }) => host.isLoading === true,
+    isActive: ({ host }) => host.isLoading === true,
     // WATCH has the flag in Redis, but here it needs slots, like every command that is not local.
     concerns: (row) => !(isLocal(row) && row.flags.includes('loading')),
     pass: ({ host }) => (host.isLoading ? LOADING : undefined),
@@ -123,7 +123,7 @@ export const GATES: readonly Gate[] = [
     while: 'clients are paused (`CLIENT PAUSE`)',
     exit: 'it waits for the end of the pause',
     kind: 'refuses',
-    stands: ({ host }) => host.view.clients.pause.isOn,
+    isActive: ({ host }) => host.view.clients.pause.isOn,
     concerns: always,
     pass: waitForPause,
   },
@@ -132,7 +132,7 @@ export const GATES: readonly Gate[] = [
     while: 'always, for commands that have some',
     exit: "the command's own error",
     kind: 'fails',
-    stands: always,
+    isActive: always,
     concerns: ({ validate }) => validate !== undefined,
     pass: (_client, request) => refusal(request),
   },
@@ -141,7 +141,7 @@ export const GATES: readonly Gate[] = [
     while: 'some nodes run an older release',
     exit: '`ERR ... needs all nodes to be upgraded`',
     kind: 'fails',
-    stands: ({ host }) => host.topology().featureLevel < FEATURE_LEVEL,
+    isActive: ({ host }) => host.topology().featureLevel < FEATURE_LEVEL,
     concerns: (row) => !isLocal(row),
     pass: ({ host }, { row, argv }) => refusedAtLevel(row, argv, host.topology().featureLevel),
   },
@@ -150,7 +150,7 @@ export const GATES: readonly Gate[] = [
     while: 'always, for commands that name another database',
     exit: 'it runs over both; `ERR` or `NOPERM` of the other one',
     kind: 'refuses',
-    stands: always,
+    isActive: always,
     concerns: ({ otherDatabase, inTransaction }) => otherDatabase !== undefined || inTransaction === 'turns',
     pass: findDatabase,
   },
@@ -159,7 +159,7 @@ export const GATES: readonly Gate[] = [
     while: 'a transaction is open (`MULTI`)',
     exit: '`QUEUED`; `CROSSSLOT` on the cluster port',
     kind: 'refuses',
-    stands: ({ transaction }) => transaction.isOpen,
+    isActive: ({ transaction }) => transaction.isOpen,
     concerns: isQueued,
     pass: (client, request) => (client.transaction.isOpen ? addToTransaction(client, request) : undefined),
   },
@@ -168,7 +168,7 @@ export const GATES: readonly Gate[] = [
     while: 'always, for `WATCH`',
     exit: 'each slot is asked for its keys',
     kind: 'does',
-    stands: always,
+    isActive: always,
     concerns: ({ inTransaction }) => inTransaction === 'guards',
     pass: watch,
   },
@@ -177,7 +177,7 @@ export const GATES: readonly Gate[] = [
     while: 'always, for what a node answers itself',
     exit: 'its answer',
     kind: 'does',
-    stands: always,
+    isActive: always,
     concerns: isLocal,
     pass: (client, { row, argv }, answer) => client.runHere(row as LocalRow, argv, answer),
   },
@@ -186,7 +186,7 @@ export const GATES: readonly Gate[] = [
     while: 'always, for commands that wait for an element (`BLPOP`)',
     exit: 'it waits (see below)',
     kind: 'does',
-    stands: always,
+    isActive: always,
     concerns: ({ waits }) => waits !== undefined,
     pass: ({ blocked }, request, answer) => (blocked.begin(request, answer) ? 'hold' : undefined),
   },
@@ -195,7 +195,7 @@ export const GATES: readonly Gate[] = [
     while: 'always, for reads whose replies may be large',
     exit: 'it waits while clients leave much unread',
     kind: 'does',
-    stands: always,
+    isActive: always,
     concerns: (row) => isRead(row) && !row.flags.includes('fast'),
     pass: (client, request, answer) =>
       client.connection.heldReplies.admit(() => client.runOnSlots(request, answer)) ? undefined : 'hold',
@@ -207,8 +207,8 @@ export type GateSet = number;
 invariant(GATES.length <= 31, 'more gates than a GateSet has bits', { gates: GATES.length });
 
 /** The gates that are active for the connection now. */
-export function standingGates(client: Client): GateSet {
-  return setOf((one) => one.stands(client));
+export function activeGates(client: Client): GateSet {
+  return setOf((one) => one.isActive(client));
 }
 
 const concerning = new Map<CommandRow, GateSet>();

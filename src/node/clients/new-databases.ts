@@ -38,7 +38,7 @@ export class NewDatabases {
   }
 
   /** To be called when a new topology has arrived. */
-  look(): void {
+  topologyChanged(): void {
     for (const check of this.waiting) check();
   }
 

@@ -19,9 +19,9 @@ import { array, type ErrorKind, integer, type Reply } from '../../resp/reply.js'
 import { replyTo } from '../routing/answers.js';
 import type { SessionQueue } from '../routing/session-queue.js';
 
-type Answer = (reply: Reply) => void;
+type OnReply = (reply: Reply) => void;
 /** Runs a request on the slots of its table. */
-export type OnSlots = (request: Request, answer: Answer) => void;
+export type OnSlots = (request: Request, answer: OnReply) => void;
 
 const TEXT_BYTES_MAX = 16_777_216;
 const NAMES_MAX = 10_000;
@@ -58,7 +58,7 @@ class ScriptRoads {
 
 export class SharedScripts {
   readonly roads = new ScriptRoads();
-  private lanes: SessionQueue | undefined;
+  private queue: SessionQueue | undefined;
   /** Script texts from clients, by digest, least recently used first. */
   private readonly texts = new Map<string, Buffer>();
   private textBytes = 0;
@@ -71,7 +71,7 @@ export class SharedScripts {
   /** The libraries that this node last gave to all slots of a table. */
   private readonly copied = new Map<number, Buffer>();
 
-  /** `open` creates a router session for this class alone. */
+  /** `open` creates a queue for this class alone. */
   constructor(private readonly open: () => SessionQueue) {}
 
   /** The scripts whose texts this node knows. */
@@ -100,7 +100,7 @@ export class SharedScripts {
     return called(use.textName, text, rest) ?? request;
   }
 
-  run(asked: Request, table: TableInfo, onSlots: OnSlots, answer: Answer): void {
+  run(asked: Request, table: TableInfo, onSlots: OnSlots, answer: OnReply): void {
     const request = this.complete(asked, table);
     const { row, argv } = request;
     switch (row.scripts?.kind) {
@@ -125,7 +125,7 @@ export class SharedScripts {
     by: 'text' | 'digest' | 'function',
     table: TableInfo,
     onSlots: OnSlots,
-    answer: Answer,
+    answer: OnReply,
   ): void {
     onSlots(request, (reply) => {
       if (by === 'digest' && isError(reply, 'noScript'))
@@ -138,7 +138,7 @@ export class SharedScripts {
     });
   }
 
-  private changeLibraries(request: Request, table: TableInfo, onSlots: OnSlots, answer: Answer): void {
+  private changeLibraries(request: Request, table: TableInfo, onSlots: OnSlots, answer: OnReply): void {
     onSlots(request, (reply) => {
       void this.copyLibraries(table, true).then((isDone) =>
         answer(isDone || reply.kind === 'error' ? reply : replyTo({ kind: 'unknown' })),
@@ -147,7 +147,7 @@ export class SharedScripts {
   }
 
   /** Retries SCRIPT LOAD after an unknown outcome, which is safe because loading is idempotent. */
-  private loadSurely(request: Request, onSlots: OnSlots, answer: Answer, left: number): void {
+  private loadSurely(request: Request, onSlots: OnSlots, answer: OnReply, left: number): void {
     onSlots(request, (reply) => {
       if (left > 1 && isError(reply, 'uncertain')) this.loadSurely(request, onSlots, answer, left - 1);
       else answer(reply);
@@ -230,13 +230,13 @@ export class SharedScripts {
   }
 
   private ask(groupId: number, argv: Args): Promise<Reply> {
-    this.lanes ??= this.open();
-    const { lanes } = this;
+    this.queue ??= this.open();
+    const { queue } = this;
     const request = gate(argv);
     const kind = request.kind === 'request' && isWrite(request.row) ? 'write' : 'read';
     const group = { kind: 'lone', commands: [argv] } as const;
     return new Promise((resolve) => {
-      lanes.execute(groupId, { kind, here: false, group, done: (outcome) => resolve(replyTo(outcome)) });
+      queue.execute(groupId, { kind, here: false, group, done: (outcome) => resolve(replyTo(outcome)) });
     });
   }
 }

@@ -22,7 +22,7 @@ import type { TopologyView } from '../world/topology.js';
 import { BlockedClient } from './blocked/client.js';
 import { clusterTableView } from './cluster-view.js';
 import { CurrentTable } from './current-table.js';
-import { firstOf, type GateSet, gatesOf, standingGates, withoutFirst } from './gates.js';
+import { activeGates, firstOf, type GateSet, gatesOf, withoutFirst } from './gates.js';
 import { Listener } from './listener.js';
 import { denialOfAll, scriptUserOf } from './permission.js';
 import { ReplyMode } from './reply-mode.js';
@@ -82,7 +82,7 @@ export class ClientSession implements Session, RequestHandler {
     this.lastCommand = row.name;
     this.lastRequestAtMs = this.host.view.clients.env.latelyMs();
     let isCounted = false;
-    for (let left = this.standing & gatesOf(row); left !== 0; left = withoutFirst(left)) {
+    for (let left = this.activeGateSet & gatesOf(row); left !== 0; left = withoutFirst(left)) {
       const { kind, pass } = firstOf(left);
       if (kind === 'does' && !isCounted) {
         answer = this.counted(request, answer);
@@ -109,11 +109,11 @@ export class ClientSession implements Session, RequestHandler {
   }
 
   /** The active gates, recomputed after a new topology or a call of `gatesChanged`. */
-  get standing(): GateSet {
+  get activeGateSet(): GateSet {
     const topology = this.host.topology();
     if (this.gates === undefined || topology !== this.topology) {
       this.topology = topology;
-      this.gates = standingGates(this);
+      this.gates = activeGates(this);
     }
     return this.gates;
   }

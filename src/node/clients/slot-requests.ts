@@ -13,15 +13,15 @@ import { CROSS_SLOT, replyTo } from '../routing/answers.js';
 import { walkRange } from '../routing/range-walk.js';
 import { type CommandSender, MOVED, type RouteOutcome } from '../routing/route.js';
 import { scanFrom } from '../routing/scan-road.js';
-import { type AskPart, type Plan, planOf, planOverTables, runParts } from '../routing/scatter.js';
-import { askUnit, type ScriptUserOf } from '../routing/send-unit.js';
+import { type Plan, planOf, planOverTables, runParts, type SendPart } from '../routing/scatter.js';
+import { type ScriptUserOf, sendUnit } from '../routing/send-unit.js';
 import type { SessionQueue } from '../routing/session-queue.js';
 import { clusterPlan, slotsHere } from './cluster-plan.js';
 import type { Port, SessionHost } from './session-host.js';
 import { SEVERAL } from './transaction.js';
 import { UnitLine } from './unit-line.js';
 
-type Answer = (reply: Reply) => void;
+type OnReply = (reply: Reply) => void;
 
 const SEND_AGAIN = error('TRYAGAIN the script needs keys of several slots: it was not run, send it again');
 
@@ -54,7 +54,7 @@ export class SlotRequests implements CommandSender {
   }
 
   /** Runs a command on the slots that it needs. `isTried`: the caller has already tried `readNow`. */
-  run(table: TableInfo, request: Request, answer: Answer, isTried = false): 'go' | 'hold' {
+  run(table: TableInfo, request: Request, answer: OnReply, isTried = false): 'go' | 'hold' {
     const plan = this.planIn(table, request);
     if ('redirect' in plan) answer(plan.redirect);
     else if (plan.kind === 'one') this.runOnOne(table, plan.slot, request, answer, isTried);
@@ -67,7 +67,7 @@ export class SlotRequests implements CommandSender {
    * Runs a script on the slot of its declared keys. If it uses keys of other slots it runs again as a unit, and later calls go straight to a
    * unit. The client's next request is held until a call has shown which way the script takes; an error such as NOSCRIPT doesn't show that.
    */
-  runScript(table: TableInfo, asked: Request, answer: Answer): 'go' | 'hold' {
+  runScript(table: TableInfo, asked: Request, answer: OnReply): 'go' | 'hold' {
     if (table.slots === 1 || !this.maySpread || isWholeTable(asked)) {
       this.host.scripts.run(asked, table, (one, done) => void this.run(table, one, done), answer);
       return 'go';
@@ -76,7 +76,7 @@ export class SlotRequests implements CommandSender {
     const name = asked.argv[1]!.toString('latin1');
     const road = roads.get(name);
     let askedBy = 0;
-    const onSlots = (request: Request, done: Answer): void => {
+    const onSlots = (request: Request, done: OnReply): void => {
       if (road === 'wide') return this.runOverSlots(table, request, done);
       this.run(table, request, (reply) => {
         const isForeign = reply.kind === 'error' && reply.why === 'foreignKeys';
@@ -101,17 +101,17 @@ export class SlotRequests implements CommandSender {
     const mayBeWide = request.row.group === 'scripting' && table.slots > 1 && !isWholeTable(request);
     if (this.maySpread && mayBeWide) return SEVERAL;
     if (plan.kind === 'one') return table.groups[plan.slot]!.groupId;
-    if (this.maySpread && (request.keys.length > 1 || this.looksAtAll(request, plan))) return SEVERAL;
+    if (this.maySpread && (request.keys.length > 1 || this.readsWholeSlots(request, plan))) return SEVERAL;
     return table.slots === 1 && plan.kind !== 'crossSlot' ? table.groups[0]!.groupId : CROSS_SLOT;
   }
 
   /** Whether the command reads whole slots, like KEYS and DBSIZE, and all nodes support that in a unit. */
-  private looksAtAll({ row, keys }: Request, plan: Plan): boolean {
+  private readsWholeSlots({ row, keys }: Request, plan: Plan): boolean {
     const isKnown = this.host.topology().featureLevel >= UNLOGGED_READS_LEVEL;
     return isKnown && keys.length === 0 && plan.kind !== 'one' && row.group !== 'scripting';
   }
 
-  runOverSlots(table: TableInfo, request: Request, answer: Answer): void {
+  runOverSlots(table: TableInfo, request: Request, answer: OnReply): void {
     if (this.maySpread) this.units.add({ table, request, answer });
     else answer(CROSS_SLOT);
   }
@@ -119,7 +119,7 @@ export class SlotRequests implements CommandSender {
   /** Runs a command whose keys a split has put into several slots. The queue keeps its order, so it skips the session's hold. */
   async runAsUnit(table: TableInfo, request: Request): Promise<RouteOutcome> {
     if (!this.maySpread) return MOVED;
-    return askUnit(this.host, this.queue.pastHold, [{ table, request }], this.client.scriptUser);
+    return sendUnit(this.host, this.queue.pastHold, [{ table, request }], this.client.scriptUser);
   }
 
   /** Whether a command may use keys of several slots: only on the plain port, and if all nodes support units. */
@@ -131,7 +131,7 @@ export class SlotRequests implements CommandSender {
     table: TableInfo,
     slot: number,
     { row, argv }: Request,
-    answer: Answer,
+    answer: OnReply,
     isTried: boolean,
   ): void {
     const done = (outcome: RouteOutcome): void => answer(replyTo(outcome));
@@ -139,7 +139,7 @@ export class SlotRequests implements CommandSender {
     this.send(table, slot, row, argv, this.groupOf(row, argv), done);
   }
 
-  private runPlan(table: TableInfo, plan: Plan, request: Request, answer: Answer): void {
+  private runPlan(table: TableInfo, plan: Plan, request: Request, answer: OnReply): void {
     const { row, argv } = request;
     switch (plan.kind) {
       case 'scan':
@@ -160,7 +160,7 @@ export class SlotRequests implements CommandSender {
           plan,
           () => table,
           answer,
-          () => this.runAnew(table, request, answer),
+          () => this.runAgain(table, request, answer),
         );
     }
   }
@@ -170,11 +170,11 @@ export class SlotRequests implements CommandSender {
     table: TableInfo,
     plan: Plan & { kind: 'parts' },
     { row, argv }: Request,
-    answer: Answer,
+    answer: OnReply,
   ): void {
     const { port, readsHere } = this.client;
     const what = [table.tableId, port, readsHere, argv[1]!.toString('latin1')].join(' ');
-    const begin = (done: Answer): void => this.runParts(row, plan, () => table, done);
+    const begin = (done: OnReply): void => this.runParts(row, plan, () => table, done);
     this.queue.whenAnswered(() => this.host.router.walks.take(what, begin, answer));
   }
 
@@ -192,7 +192,7 @@ export class SlotRequests implements CommandSender {
    * Runs a command in several tables (FLUSHALL) with one answer; success in only some of them is an unknown outcome. On the cluster port a client
    * asks each master of its own table, so a node that leads all of that table covers all slots of the other tables too.
    */
-  runInTables(own: TableInfo, tables: readonly TableInfo[], request: Request, answer: Answer): void {
+  runInTables(own: TableInfo, tables: readonly TableInfo[], request: Request, answer: OnReply): void {
     const here = this.planIn(own, request);
     if ('redirect' in here) return answer(here.redirect);
     const isWhole = here.kind === 'parts' && here.parts.length === own.slots;
@@ -252,7 +252,7 @@ export class SlotRequests implements CommandSender {
   }
 
   /** Runs the command again with the current topology. False: the table is gone or its slots are unchanged, so it was not run. */
-  private runAnew(table: TableInfo, request: Request, answer: Answer): boolean {
+  private runAgain(table: TableInfo, request: Request, answer: OnReply): boolean {
     const now = this.host.topology().tableById(table.tableId);
     if (now === undefined || now.groups === table.groups) return false;
     this.run(now, request, answer);
@@ -263,12 +263,12 @@ export class SlotRequests implements CommandSender {
     row: CommandRow,
     plan: Plan & { kind: 'parts' },
     tableOf: (part: number) => TableInfo,
-    answer: Answer,
-    anew: () => boolean = () => false,
+    answer: OnReply,
+    restart: () => boolean = () => false,
   ): void {
     const { random } = this.host.router.env;
-    const ask: AskPart = (at, argv, done) => this.route(tableOf(at), plan.parts[at]!.slot, row, argv, done);
-    runParts(row, plan, random, ask, answer, (at) => isByRange(tableOf(at)), anew);
+    const ask: SendPart = (at, argv, done) => this.route(tableOf(at), plan.parts[at]!.slot, row, argv, done);
+    runParts(row, plan, random, ask, answer, (at) => isByRange(tableOf(at)), restart);
   }
 }
 

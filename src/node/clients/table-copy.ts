@@ -27,7 +27,7 @@ interface Client {
 const MARK_WORDS = 5;
 /** The copy pauses while the client has more than this unread. */
 const UNREAD_BYTES_MAX = 1024 * 1024;
-const LOOK_MS = 5;
+const CHECK_MS = 5;
 const IN_TRANSACTION = error('ERR Command not allowed inside a transaction');
 
 export class TableCopy implements CopyView {
@@ -51,7 +51,7 @@ export class TableCopy implements CopyView {
       const file = exportedFile({ asker: this, env, spool, onlyFunctions: this.onlyFunctions });
       for await (const bytes of file) {
         connection.push({ kind: 'raw', bytes });
-        while (this.isThere && connection.unsentBytes > UNREAD_BYTES_MAX) await pause(env, LOOK_MS);
+        while (this.isThere && connection.unsentBytes > UNREAD_BYTES_MAX) await pause(env, CHECK_MS);
         if (!this.isThere) break;
       }
     } catch (thrown) {

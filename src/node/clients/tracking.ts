@@ -84,7 +84,7 @@ export class Tracking implements TrackingView, CopyHolder, Subscriber {
   }
 
   /** Records the keys that a request will read, before it runs. Rows marked `keepsCaching` don't come here. */
-  look({ row, keys }: Request): void {
+  noteKeys({ row, keys }: Request): void {
     const { state } = this;
     if (state === undefined || state.isBroadcast) return;
     const isKept = state.isOptIn ? state.isNextExcepted : !state.isNextExcepted;

@@ -16,9 +16,9 @@ import type { CommandGroup } from '../../slot/model/group.js';
 import { groupOfKey } from '../../slot/model/layout.js';
 import { CROSS_SLOT, replyTo } from '../routing/answers.js';
 import { MOVED, type RouteOutcome } from '../routing/route.js';
-import { type Asked, askUnit, type ScriptUserOf, type UnitHost } from '../routing/send-unit.js';
+import { type ScriptUserOf, sendUnit, type UnitCommand, type UnitHost } from '../routing/send-unit.js';
 import type { SessionQueue } from '../routing/session-queue.js';
-import { askSlot } from '../routing/session-queue.js';
+import { sendToSlot } from '../routing/session-queue.js';
 import type { Watched } from '../routing/unit.js';
 import { mayWrite } from './pause.js';
 import type { SessionHost } from './session-host.js';
@@ -145,7 +145,7 @@ export class Transaction {
     const asked = [...grouped(keys, (key) => groupOfKey(table, key))].map(
       async ([groupId, own]): Promise<Reply | undefined> => {
         const group = { kind: 'lone', commands: [[argv[0]!, ...own]] } as const;
-        const outcome = await askSlot(queue, groupId, 'read', group);
+        const outcome = await sendToSlot(queue, groupId, 'read', group);
         const reply = replyTo(outcome);
         if (reply.kind !== 'bulk') return reply;
         this.watched.push({ groupId, token: reply.bytes.toString('latin1'), keys: own });
@@ -214,7 +214,7 @@ export async function runQueued(
   scriptUser: ScriptUserOf,
 ): Promise<Reply> {
   const { requests, tables, watched } = queued;
-  const onKeys = requests.flatMap((request, i): Asked[] => {
+  const onKeys = requests.flatMap((request, i): UnitCommand[] => {
     const table = tables[i];
     return isLocal(request.row) || table === undefined ? [] : [{ request, table }];
   });
@@ -223,7 +223,7 @@ export async function runQueued(
     // A transaction runs as a unit if its keys are in several slots, or may be by now.
     const atOnce = isSpread(queued) ? MOVED : await routeQueued(host, queued, onKeys, queue, scriptUser);
     const isMoved = atOnce.kind === 'refused' && atOnce.why === 'moved';
-    const outcome = isMoved ? await askUnit(host, queue, onKeys, scriptUser, watched) : atOnce;
+    const outcome = isMoved ? await sendUnit(host, queue, onKeys, scriptUser, watched) : atOnce;
     if (outcome.kind === 'refused' && outcome.why === 'touched') return NULL_ARRAY;
     if (outcome.kind !== 'done') return replyTo(outcome);
     replies = outcome.replies;
@@ -241,7 +241,7 @@ export async function runQueued(
 async function routeQueued(
   host: TransactionHost,
   { groupIds, watched }: Queued,
-  onKeys: readonly Asked[],
+  onKeys: readonly UnitCommand[],
   queue: Pick<SessionQueue, 'execute'>,
   scriptUser: ScriptUserOf,
 ): Promise<RouteOutcome> {
@@ -255,7 +255,7 @@ async function routeQueued(
     ...(users.some((user) => user !== undefined) && { users }),
     ...(watched.length > 0 && { watched }),
   };
-  const outcome = await askSlot(queue, groupId!, kind, group);
+  const outcome = await sendToSlot(queue, groupId!, kind, group);
   const [asked] = onKeys;
   if (outcome.kind === 'refused' && outcome.why === 'moved' && asked) host.keysMoved(groupId!, asked.table);
   return outcome;

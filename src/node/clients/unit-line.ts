@@ -8,7 +8,7 @@ import type { TableInfo } from '../../cluster/topology.js';
 import type { Request } from '../../commands/table.js';
 import { replyTo } from '../routing/answers.js';
 import type { RouteOutcome } from '../routing/route.js';
-import { askUnit, type ScriptUserOf, type UnitHost } from '../routing/send-unit.js';
+import { type ScriptUserOf, sendUnit, type UnitHost } from '../routing/send-unit.js';
 import type { SessionQueue } from '../routing/session-queue.js';
 
 interface LinedUp {
@@ -18,7 +18,7 @@ interface LinedUp {
 }
 
 /** Commands in one unit. */
-const TOGETHER_MAX = 64;
+const BATCH_MAX = 64;
 
 export class UnitLine {
   /** The newest unit, until it starts. `hold`: the queue's `emptyHold` token, which changes if any other request follows the unit. */
@@ -44,11 +44,11 @@ export class UnitLine {
   private mayJoin({ table }: LinedUp): boolean {
     if (this.last === undefined || this.last.hold !== this.queue.emptyHold) return false;
     const { commands } = this.last;
-    return commands.length < TOGETHER_MAX && commands[0]!.table.tableId === table.tableId;
+    return commands.length < BATCH_MAX && commands[0]!.table.tableId === table.tableId;
   }
 
   private async run(commands: readonly LinedUp[]): Promise<void> {
-    const outcome = await askUnit(this.host, this.queue.pastHold, commands, this.scriptUser);
+    const outcome = await sendUnit(this.host, this.queue.pastHold, commands, this.scriptUser);
     if (commands.length > 1 && isOfTheWhole(outcome, commands.length)) {
       for (const one of commands) await this.run([one]);
       return;

@@ -82,10 +82,10 @@ export class Users implements UsersView {
   }
 
   /** To be called when a new topology has arrived: resumes the changes that wait for it, and closes the connections of deleted users. */
-  look(): void {
+  topologyChanged(): void {
     for (const name of this.known.keys()) if (!this.all.has(name)) this.known.delete(name);
     for (const check of this.waiting) check();
-    this.host.view.clients.closeStrangers();
+    this.host.view.clients.closeUnauthorized();
   }
 
   private learned(epoch: number): Promise<void> {

@@ -89,9 +89,9 @@ function smallFields(record: SmallRecord): object {
         commit: record.commit,
       };
     case 'birth':
-      return birthFields(record.descriptor);
+      return descriptorFields(record.descriptor);
     case 'tombstone':
-      return birthFields(record.tombstone);
+      return descriptorFields(record.tombstone);
     case 'snapshot': {
       const { index, term, keepsSuffix, mark } = record;
       return { index, term, keepsSuffix, state: decodeMark(mark) };
@@ -103,7 +103,7 @@ function smallFields(record: SmallRecord): object {
   }
 }
 
-function birthFields(bytes: Buffer): object {
+function descriptorFields(bytes: Buffer): object {
   if (bytes.length === 0) return { group: 'unknown' };
   const { groupId, tableId, slot, memberId, voters } = decodeDescriptor(bytes);
   return { group: groupId, table: tableId, slot, member: member(memberId), voters: voters.map(member) };

@@ -47,13 +47,13 @@ const WORDS: readonly string[] = [
 /**
  * Samples the disk's space during startup, before DiskWatch runs, so that log writes waiting for room can go on. Returns a function that stops it.
  */
-export function lookForRoom({ env, binlog }: Pick<DiskWatchParts, 'env' | 'binlog'>): () => void {
+export function sampleSpaceDuringStart({ env, binlog }: Pick<DiskWatchParts, 'env' | 'binlog'>): () => void {
   let timer: Timer;
-  const look = (): void => {
+  const sample = (): void => {
     void binlog.sampleSpace();
-    timer = env.after(binlog.sampleAfterMs, look);
+    timer = env.after(binlog.sampleAfterMs, sample);
   };
-  look();
+  sample();
   return () => timer.cancel();
 }
 
@@ -67,7 +67,7 @@ export class DiskWatch {
   constructor(private readonly parts: DiskWatchParts) {}
 
   start(): void {
-    void this.look();
+    void this.sample();
   }
 
   close(): void {
@@ -85,14 +85,14 @@ export class DiskWatch {
     }
   }
 
-  private async look(): Promise<void> {
+  private async sample(): Promise<void> {
     const { env, binlog, fatal } = this.parts;
     const space = await binlog.sampleSpace();
     if (this.closed) return;
     this.changed(space);
     void binlog.purge().catch(fatal);
     if (space !== AMPLE) this.makeRoom();
-    this.timer = env.after(binlog.sampleAfterMs, () => void this.look());
+    this.timer = env.after(binlog.sampleAfterMs, () => void this.sample());
   }
 
   private changed(space: Space): void {

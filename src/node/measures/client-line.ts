@@ -23,7 +23,7 @@ export interface ClientFacts {
   readonly current: {
     readonly user: string;
     readonly databaseId: number;
-    readonly isNobody: boolean;
+    readonly isUserDeleted: boolean;
     mayHear(heard: readonly Heard[]): boolean;
   };
   /** `queued`: number of commands in the open transaction; undefined outside MULTI. */

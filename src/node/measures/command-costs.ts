@@ -35,7 +35,7 @@ export interface CostWatcher {
 }
 
 /** The slot that commands run in. */
-export interface CostPlace {
+export interface CostScope {
   readonly tableId: number | undefined;
   /** undefined for a unit over several slots. */
   readonly groupId?: number;
@@ -45,7 +45,7 @@ export interface CostPlace {
   isLeader(): boolean;
 }
 
-const OVER_SLOTS: CostPlace = { tableId: undefined, isLeader: () => true };
+const OVER_SLOTS: CostScope = { tableId: undefined, isLeader: () => true };
 
 /** Commands that a replica has run, as a leader or not. */
 export interface RunCount {
@@ -146,7 +146,7 @@ export class CommandCosts {
   }
 
   private watch<Result>(
-    place: CostPlace,
+    place: CostScope,
     argv: Args,
     run: () => Result,
     replyOf: (result: Result) => Reply | undefined,
@@ -162,7 +162,7 @@ export class CommandCosts {
     }
   }
 
-  private ran({ tableId }: CostPlace, argv: Args, beganMs: number, reply: Reply | undefined): void {
+  private ran({ tableId }: CostScope, argv: Args, beganMs: number, reply: Reply | undefined): void {
     const micros = (this.monotonicMs() - beganMs) * 1000;
     const request = gate(argv);
     if (request.kind !== 'request' || request.keys.length === 0) return;

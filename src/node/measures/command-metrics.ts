@@ -32,7 +32,7 @@ export function commandMetrics(registry: Registry, stats: () => CommandStats): v
   const times = new Map<string, CommandTimes>();
   const errors = new Map<string, number>();
   let news: CommandNews | undefined;
-  const look = (): void => {
+  const collectNews = (): void => {
     news ??= new CommandNews(stats());
     const { commands, errors: newErrors } = news.take();
     for (const command of commands) add(times, command);
@@ -46,7 +46,7 @@ export function commandMetrics(registry: Registry, stats: () => CommandStats): v
       help: 'Time from a request to its answer, by command, except blocking commands such as BLPOP',
     },
     get: () => {
-      look();
+      collectNews();
       const values = [...times].flatMap(([command, one]) => valuesOf(name, command, one));
       return Promise.resolve({ ...histogram, values });
     },
@@ -61,7 +61,7 @@ export function commandMetrics(registry: Registry, stats: () => CommandStats): v
     new Counter({
       ...{ name: metric, help, labelNames: [label], registers: [registry] },
       collect() {
-        look();
+        collectNews();
         this.reset();
         for (const [value, count] of read()) this.inc({ [label]: value }, count);
       },

@@ -20,7 +20,7 @@ export interface CommandNewsItem extends CommandActivity {
 
 export class CommandNews {
   private reported = new Map<CommandRow, Reported>();
-  private toldErrors = new Map<string, number>();
+  private reportedErrors = new Map<string, number>();
   private resets = 0;
 
   constructor(private readonly stats: Pick<CommandStats, 'totals' | 'errorTotals' | 'resets'>) {}
@@ -30,7 +30,7 @@ export class CommandNews {
     if (resets !== this.resets) {
       this.resets = resets;
       this.reported.clear();
-      this.toldErrors.clear();
+      this.reportedErrors.clear();
     }
     const commands: CommandNewsItem[] = [];
     for (const [row, now] of totals) {
@@ -52,9 +52,9 @@ export class CommandNews {
       });
     }
     const errors = [...errorTotals]
-      .map(([code, count]) => ({ code, count: count - (this.toldErrors.get(code) ?? 0) }))
+      .map(([code, count]) => ({ code, count: count - (this.reportedErrors.get(code) ?? 0) }))
       .filter(({ count }) => count > 0);
-    this.toldErrors = new Map(errorTotals);
+    this.reportedErrors = new Map(errorTotals);
     return { commands, errors };
   }
 }

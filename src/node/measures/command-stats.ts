@@ -50,7 +50,7 @@ export interface CallWatcher {
 const NO_WATCHER: CallWatcher = { began: () => {}, beganTogether: () => {}, ended: () => {} };
 
 const NO_ARGS: Args = [];
-const NOBODY: Caller = { connection: { remoteAddress: '' }, name: '', current: { databaseId: 0 } };
+const NO_CALLER: Caller = { connection: { remoteAddress: '' }, name: '', current: { databaseId: 0 } };
 
 type Section = readonly (readonly [string, string])[];
 
@@ -100,7 +100,7 @@ export class CommandStats {
     row: CommandRow,
     answer: Answer,
     argv = NO_ARGS,
-    caller = NOBODY,
+    caller = NO_CALLER,
     startedAtMs = this.env.monotonicMs(),
   ): Answer {
     const figures = this.figuresOf(row);

@@ -36,7 +36,7 @@ export class LatencySpikes implements Spikes {
   }
 
   /** Records a call if it was slow. `event`: one of a few classes. */
-  look(event: string, tookMs: number): void {
+  record(event: string, tookMs: number): void {
     if (this.thresholdMs === 0 || tookMs < this.thresholdMs) return;
     const ms = Math.round(tookMs);
     const atSeconds = Math.floor(this.wallMs() / 1000);

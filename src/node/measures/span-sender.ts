@@ -8,7 +8,7 @@ import type { Span, TracesWorld } from '../world/traces.js';
 
 const EVERY_MS = 1000;
 const WAITING_MAX = 8192;
-const SENT_TOGETHER_MAX = 2048;
+const BATCH_SPANS_MAX = 2048;
 const ANSWER_MS_MAX = 5000;
 const NS_PER_MS = 1_000_000n;
 const TRACE_ID_BYTES = 16;
@@ -51,7 +51,7 @@ export class SpanSender implements TracesWorld {
   }
 
   private async send(): Promise<void> {
-    const spans = this.waiting.splice(0, SENT_TOGETHER_MAX);
+    const spans = this.waiting.splice(0, BATCH_SPANS_MAX);
     try {
       await this.post(this.settings.endpoint, bodyOf(spans, this.settings.nodeName));
       if (this.isAway) this.env.log.info('traces reach their collector again', { dropped: this.dropped });

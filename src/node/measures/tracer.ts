@@ -63,7 +63,7 @@ export class Tracer {
   }
 
   /** Opens a span for a slot request of the current client request; undefined if that is not traced. */
-  asksSlot(groupId: number): FollowedRequest | undefined {
+  followSlotRequest(groupId: number): FollowedRequest | undefined {
     const { current } = this;
     if (current === undefined) return undefined;
     const attributes = { 'talus.group': groupId };

@@ -4,7 +4,7 @@
 import { type Env, every, type Timer } from '../../env.js';
 
 /** Interval between two checks, long enough that most elections are not logged. */
-const LOOK_MS = 3000;
+const CHECK_MS = 3000;
 
 export class WaitingLog {
   private said = '';
@@ -15,14 +15,14 @@ export class WaitingLog {
     /** What the node waits for, in words; empty: nothing. */
     private readonly waiting: () => string,
   ) {
-    this.timer = every(env, LOOK_MS, () => this.look());
+    this.timer = every(env, CHECK_MS, () => this.logChange());
   }
 
   close(): void {
     this.timer.cancel();
   }
 
-  private look(): void {
+  private logChange(): void {
     const what = this.waiting();
     if (what === this.said) return;
     this.said = what;

@@ -48,28 +48,28 @@ const MUCH = 0.25;
 
 export class ActivityReader {
   private readonly news: CommandNews;
-  private readonly toldRuns = new Map<number, number>();
-  private toldAtMs: number;
-  private toldCpuMs: number;
-  private toldBusyMs: number;
-  private toldIdleMs: number;
-  private toldHotKeysAtMs = Number.NEGATIVE_INFINITY;
+  private readonly reportedRuns = new Map<number, number>();
+  private reportedAtMs: number;
+  private reportedCpuMs: number;
+  private reportedBusyMs: number;
+  private reportedIdleMs: number;
+  private reportedHotKeysAtMs = Number.NEGATIVE_INFINITY;
   private nextSlowId = 0;
 
   constructor(private readonly parts: ActivityParts) {
     this.news = new CommandNews(parts.view.commandStats);
-    this.toldAtMs = parts.monotonicMs();
-    this.toldCpuMs = cpuMsOf(parts.figures);
-    this.toldBusyMs = parts.figures.loop().busyMs;
-    this.toldIdleMs = parts.figures.machineIdleMs();
+    this.reportedAtMs = parts.monotonicMs();
+    this.reportedCpuMs = cpuMsOf(parts.figures);
+    this.reportedBusyMs = parts.figures.loop().busyMs;
+    this.reportedIdleMs = parts.figures.machineIdleMs();
   }
 
   /** The activity since the last call, which counts as sent; undefined: the last call was a moment ago. */
   take(): Activity | undefined {
     const nowMs = this.parts.monotonicMs();
-    const spanMs = nowMs - this.toldAtMs;
+    const spanMs = nowMs - this.reportedAtMs;
     if (spanMs < SPAN_MS_MIN) return undefined;
-    this.toldAtMs = nowMs;
+    this.reportedAtMs = nowMs;
     const hotKeys = this.hotKeys(nowMs);
     const process = this.process();
     const isBusy = process.loopBusyMs >= spanMs * BUSY;
@@ -93,11 +93,11 @@ export class ActivityReader {
       const slot = replicas?.get(groupId);
       if (slot === undefined && replicas !== undefined) {
         runCounts.delete(groupId);
-        this.toldRuns.delete(groupId);
+        this.reportedRuns.delete(groupId);
         continue;
       }
-      const commands = runs - (this.toldRuns.get(groupId) ?? 0);
-      this.toldRuns.set(groupId, runs);
+      const commands = runs - (this.reportedRuns.get(groupId) ?? 0);
+      this.reportedRuns.set(groupId, runs);
       if (commands > 0 && slot?.isLeader) found.push({ groupId, commands });
     }
     if (!isBusy) return found;
@@ -129,26 +129,26 @@ export class ActivityReader {
     const [cpuMs, loopBusyMs, idleMs] = [cpuMsOf(figures), figures.loop().busyMs, figures.machineIdleMs()];
     const node = this.parts.node();
     const state = {
-      cpuMs: Math.round(cpuMs - this.toldCpuMs),
-      loopBusyMs: Math.round(loopBusyMs - this.toldBusyMs),
-      machineIdleMs: Math.round(idleMs - this.toldIdleMs),
+      cpuMs: Math.round(cpuMs - this.reportedCpuMs),
+      loopBusyMs: Math.round(loopBusyMs - this.reportedBusyMs),
+      machineIdleMs: Math.round(idleMs - this.reportedIdleMs),
       memoryBytes: figures.memoryBytes(),
       clients: figures.connections(),
       ...disk(),
       diskLow: node?.replicas.diskLow ?? false,
       waitsFor: node?.readiness.reasons().join('; ') ?? '',
     };
-    this.toldCpuMs = cpuMs;
-    this.toldBusyMs = loopBusyMs;
-    this.toldIdleMs = idleMs;
+    this.reportedCpuMs = cpuMs;
+    this.reportedBusyMs = loopBusyMs;
+    this.reportedIdleMs = idleMs;
     return state;
   }
 
   private hotKeys(nowMs: number): HotKeysState | undefined {
-    if (nowMs - this.toldHotKeysAtMs < HOT_KEYS_EVERY_MS) return undefined;
+    if (nowMs - this.reportedHotKeysAtMs < HOT_KEYS_EVERY_MS) return undefined;
     const { report } = this.parts.view.hotKeys;
     if (report === undefined) return undefined;
-    this.toldHotKeysAtMs = nowMs;
+    this.reportedHotKeysAtMs = nowMs;
     const { byMicros, byBytes, all } = report;
     const [keys, whole] = report.options.isCpu ? [byMicros, all.micros] : [byBytes, all.bytes];
     return {

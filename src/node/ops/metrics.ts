@@ -8,14 +8,14 @@ import { commandMetrics } from '../measures/command-metrics.js';
 import type { ProcessFigures } from '../measures/process-figures.js';
 import type { Node } from '../node.js';
 
-const LOOP_LOOK_MS = 20;
+const LOOP_SAMPLE_MS = 20;
 
 type AddMetric = (name: string, help: string, read: () => number) => void;
 
 export function nodeMetrics(node: Node, figures: ProcessFigures): Registry {
   const registry = new Registry();
   // Interval at which the event loop's lag is measured: each measurement wakes an idle process.
-  collectDefaultMetrics({ register: registry, eventLoopMonitoringPrecision: LOOP_LOOK_MS });
+  collectDefaultMetrics({ register: registry, eventLoopMonitoringPrecision: LOOP_SAMPLE_MS });
   const metric: AddMetric = (name, help, read) => {
     const described = { name: `talus_${name}`, help, registers: [registry] };
     if (name.endsWith('_total')) new Counter({ ...described, collect: count });

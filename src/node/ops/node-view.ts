@@ -33,7 +33,7 @@ export function nodeView(
   settingsChanged: (settings: LiveSettings) => void = () => {},
 ): ServingView {
   const settings: LiveSettings = new LiveSettings(config, () => {
-    clients.idle.look();
+    clients.idle.closeIdle();
     costs.watchersChanged();
     hearCalls();
     node()?.channels.copies.trim();
@@ -58,7 +58,7 @@ export function nodeView(
       return commandStats.calledByScript(row);
     },
   );
-  clients.idle.look();
+  clients.idle.closeIdle();
   costs.watchersChanged();
   hearCalls();
   const keyspace = new Keyspace();
@@ -98,7 +98,7 @@ function callWatcher({ monitors }: Clients, slowCalls: SlowLog, spikes: LatencyS
     ended: (row, micros, argv, caller) => {
       slowCalls.record(row.name, micros, argv, caller);
       if (spikes.thresholdMs > 0)
-        spikes.look(row.flags.includes('fast') ? 'fast-command' : 'command', micros / 1000);
+        spikes.record(row.flags.includes('fast') ? 'fast-command' : 'command', micros / 1000);
     },
   };
 }

@@ -37,12 +37,12 @@ export class HeartbeatContent {
   heard(
     peer: NodeId,
     frame: HeartbeatFrame,
-    nodeHeartbeat: Pick<NodeHeartbeat, 'reported' | 'hearsOldWords'>,
+    nodeHeartbeat: Pick<NodeHeartbeat, 'reported' | 'mayReadOldMessages'>,
   ): void {
     if (frame.busyMs > 0) this.replicas.peerBusy(peer, frame.busyMs);
     this.replicas.diskPressure.heard(peer, frame.space);
     nodeHeartbeat.reported(peer, frame);
-    if (nodeHeartbeat.hearsOldWords) return;
+    if (nodeHeartbeat.mayReadOldMessages) return;
     for (const { groupId, timeMs } of frame.times) {
       const slot = this.replicas.get(groupId);
       slot?.clock.told(timeMs, slot.leaderNodeId === peer);

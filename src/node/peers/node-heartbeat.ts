@@ -31,7 +31,7 @@ export class NodeHeartbeat {
   /** What is known of each connected peer, and when its last message came. */
   private readonly heardFrom = new Map<NodeId, Hearing>();
   private timer: Timer | undefined;
-  private lastLookMs = 0;
+  private lastCheckMs = 0;
   /** After a pause of this process, messages read before this time may be old. */
   private catchesUpUntilMs = Number.NEGATIVE_INFINITY;
 
@@ -42,7 +42,7 @@ export class NodeHeartbeat {
   ) {}
 
   start(): void {
-    this.lastLookMs = this.env.monotonicMs();
+    this.lastCheckMs = this.env.monotonicMs();
     this.arm();
   }
 
@@ -83,13 +83,13 @@ export class NodeHeartbeat {
   }
 
   /** True shortly after this node was stopped: messages that it reads now may be old. */
-  get hearsOldWords(): boolean {
+  get mayReadOldMessages(): boolean {
     const nowMs = this.env.monotonicMs();
     return nowMs < this.catchesUpUntilMs || this.wasStopped(nowMs);
   }
 
   private wasStopped(nowMs: number): boolean {
-    return nowMs - this.lastLookMs > 2 * this.settings.heartbeatMs;
+    return nowMs - this.lastCheckMs > 2 * this.settings.heartbeatMs;
   }
 
   /** Records what a peer's heartbeat announces. A busy peer's silence counts only from the announced end of its work. */
@@ -116,7 +116,7 @@ export class NodeHeartbeat {
     const { peerSilenceMs } = this.settings;
     const wasStopped = this.wasStopped(nowMs);
     if (wasStopped) this.catchesUpUntilMs = nowMs + peerSilenceMs;
-    this.lastLookMs = nowMs;
+    this.lastCheckMs = nowMs;
     for (const [peer, hearing] of [...this.heardFrom]) {
       if (wasStopped && !hearing.silent) hearing.atMs = nowMs;
       if (hearing.silent || nowMs - hearing.atMs < peerSilenceMs) continue;

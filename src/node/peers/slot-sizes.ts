@@ -11,7 +11,7 @@ import { cutPlaceOf } from './cut-place.js';
 
 const MEASURE_MS = 30_000;
 /** Delay before unmeasured slots by range are measured. It is short: they may grow fast, or be due for another split. */
-const LOOK_MS = 1000;
+const CHECK_MS = 1000;
 /** Sizes are rounded to a multiple of this. */
 const STEP_BYTES = 64 * 1024;
 
@@ -61,7 +61,7 @@ export class SlotSizes {
   }
 
   private measureSoon(): void {
-    this.soon ??= this.env.after(LOOK_MS, () => {
+    this.soon ??= this.env.after(CHECK_MS, () => {
       const isNew = (slot: NodeSlot): boolean => slot.state.order.isByRange && this.known(slot) === undefined;
       const slots = [...this.replicas.all].filter(isNew);
       void this.measure(slots).finally(() => {

@@ -24,7 +24,7 @@ export interface MembershipsParts {
   readonly settled: () => void;
 }
 
-const LOOK_MS = 200;
+const CHECK_MS = 200;
 /** Attempts of one leadership to hand over before an undesired leader removes itself instead. */
 const HAND_OVERS_MAX = 3;
 
@@ -46,14 +46,14 @@ export class Memberships {
   constructor(private readonly parts: MembershipsParts) {}
 
   start(): void {
-    this.timer = every(this.parts.env, LOOK_MS, () => this.look());
+    this.timer = every(this.parts.env, CHECK_MS, () => this.advanceGroups());
   }
 
   close(): void {
     this.timer?.cancel();
   }
 
-  private look(): void {
+  private advanceGroups(): void {
     const before = this.work;
     this.work = new Map();
     const { replicas, restless } = this.parts;
@@ -65,12 +65,12 @@ export class Memberships {
       expected ??= new Set([...replicas.all].map(({ state }) => state.own.expectedSource));
       // Skip both slots of a merge: their members must stay the same until it is done.
       const isIts = !slot.reshaping.isBusy && !expected.has(groupId);
-      if (isIts) this.lookAt(slot, desired, before.get(groupId));
+      if (isIts) this.advanceGroup(slot, desired, before.get(groupId));
       if (!isIts || this.work.has(groupId)) restless.keep(slot);
     }
   }
 
-  private lookAt(slot: NodeSlot, desired: readonly MemberId[], before: Work | undefined): void {
+  private advanceGroup(slot: NodeSlot, desired: readonly MemberId[], before: Work | undefined): void {
     const { groupId } = slot.descriptor;
     const { term, configuration, lastIndex, transferringTo } = slot.status;
     const work = before?.term === term ? before : { ...NEW_WORK, term };

@@ -6,16 +6,20 @@ import { desiredOf } from '../world/members.js';
 import type { GroupPlace } from '../world/topology.js';
 
 /** Whether a leader sent the message. Only these create members; a candidate's request for a vote does so only in a group that a split creates. */
-export function isLeaders({ kind }: Message): boolean {
+export function isFromLeader({ kind }: Message): boolean {
   return kind === 'append' || kind === 'heartbeat' || kind === 'snapshot';
 }
 
-export function isCandidates({ kind }: Message): boolean {
+export function isFromCandidate({ kind }: Message): boolean {
   return kind === 'preVote' || kind === 'vote';
 }
 
 /** Whether a leader's message may create the member. `place`: the group's place in the topology. */
-export function mayBeCalled(place: GroupPlace | undefined, memberId: MemberId, nodeId: number): boolean {
+export function isDesiredNewMember(
+  place: GroupPlace | undefined,
+  memberId: MemberId,
+  nodeId: number,
+): boolean {
   if (place === undefined || nodeOf(memberId) !== nodeId) return false;
   // Initial voters exist from the beginning, except in a group that a split has created.
   const isInitial = incarnationOf(memberId) === 0 && place.group.birthNodeIds.length > 0;

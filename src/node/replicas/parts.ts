@@ -12,7 +12,7 @@ import type { SlotSnapshots } from '../../slot/snapshot/install.js';
 import type { SharedPool } from '../../slot/state/shared-pool.js';
 import type { Binlog, BinlogEntry } from '../../storage/binlog/binlog.js';
 import type { Channels } from '../channels/channels.js';
-import type { CostPlace } from '../measures/command-costs.js';
+import type { CostScope } from '../measures/command-costs.js';
 import type { Leadership } from '../routing/forwarder.js';
 import type { NodeSlot } from '../world/node-slot.js';
 import type { TopologyView } from '../world/topology.js';
@@ -24,7 +24,7 @@ export interface ReplicasParts extends DamageParts {
   readonly binlog: Binlog;
   readonly pump: Pump<Reply>;
   readonly checkpointer: Checkpointer;
-  readonly machineIn: (place: CostPlace) => StateMachine<Reply>;
+  readonly machineIn: (place: CostScope) => StateMachine<Reply>;
   readonly settings: SlotSettings;
   readonly pool: SharedPool;
   readonly snapshots: SlotSnapshots<NodeSlot>;

@@ -49,7 +49,7 @@ export class Readiness {
   }
 
   /** Records that the node has been ready, and when it lost its last leader. Called whenever a slot changes, not only for /readyz. */
-  look(): void {
+  update(): void {
     const view = this.host.topology();
     // `reasons` is avoided here: during a start it would describe all waiting slots again each time that one gets a leader.
     for (const _ of this.held(view)) return void (this.beforeSlots(view) ?? this.isServed(view));

@@ -22,7 +22,7 @@ export interface RemovalsParts {
   /** A group's desired members; undefined if they never differed from the initial voters, or the group is not known. */
   readonly desired: (groupId: number) => readonly MemberId[] | undefined;
   readonly leaders: Pick<Leaders, 'of'>;
-  readonly forwarder: Pick<Forwarder, 'askStanding'>;
+  readonly forwarder: Pick<Forwarder, 'askRemovalProof'>;
 }
 
 const ASK_MS = 700;
@@ -72,7 +72,7 @@ export class Removals {
     if (nodeId === undefined) return;
     const { forwarder, replicas } = this.parts;
     const { groupId, memberId } = slot.descriptor;
-    forwarder.askStanding(nodeId, groupId, memberId, slot.status.term, ({ verdict, term }) => {
+    forwarder.askRemovalProof(nodeId, groupId, memberId, slot.status.term, ({ verdict, term }) => {
       this.heard(groupId, nodeId, term > 0 && verdict !== 'removed');
       if (verdict === 'removed') void replicas.destroy(slot, term);
     });
@@ -83,7 +83,7 @@ export class Removals {
     const nodeId = this.whomToAsk(groupId, 0);
     if (nodeId === undefined) return;
     const { forwarder, replicas } = this.parts;
-    forwarder.askStanding(nodeId, groupId, memberId, 0, ({ verdict }) => {
+    forwarder.askRemovalProof(nodeId, groupId, memberId, 0, ({ verdict }) => {
       if (verdict === 'removed') void replicas.destroyDamaged(replica);
     });
   }

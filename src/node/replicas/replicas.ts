@@ -29,7 +29,7 @@ import type { RecoveredReplica } from '../../storage/binlog/binlog.js';
 import { isDamage } from '../../storage/damage.js';
 import { AMPLE, RESERVED } from '../../storage/disk-gauge.js';
 import type { Leadership, LocalSlots, RemovalAnswer } from '../routing/forwarder.js';
-import type { Asked } from '../routing/payload.js';
+import type { Payload } from '../routing/payload.js';
 import type { Unit } from '../routing/unit.js';
 import { begunLog, Reshapes } from '../splits/reshaped-replicas.js';
 import type { NodeSlot } from '../world/node-slot.js';
@@ -37,7 +37,7 @@ import { type GroupPlace, TopologyView } from '../world/topology.js';
 import { type DamagedReplica, DamagedReplicas } from './damaged-replicas.js';
 import { DiskPressure } from './disk-pressure.js';
 import { CutFigures } from './lost-write-figures.js';
-import { descriptorOf, isCandidates, isLeaders, mayBeCalled } from './new-members.js';
+import { descriptorOf, isDesiredNewMember, isFromCandidate, isFromLeader } from './new-members.js';
 import { openReplica } from './open-replica.js';
 import type { ReplicasParts } from './parts.js';
 import { RemovalProofs } from './removal-proof.js';
@@ -48,7 +48,7 @@ import { WakeQueue } from './wake-queue.js';
 
 /** Takes the requests that no slot answers by itself (units/units.ts). */
 export interface UnitDriver {
-  begin(groupId: number, request: SlotRequest<Reply, Asked>, unit: Unit, expectedTerm: number): void;
+  begin(groupId: number, request: SlotRequest<Reply, Payload>, unit: Unit, expectedTerm: number): void;
   isOpen(groupId: number, request: SlotRequest<Reply>, unit: string, expectedTerm: number): void;
 }
 
@@ -63,7 +63,7 @@ export class Replicas implements LocalSlots {
   readonly unidentified: UnidentifiedReplicas;
   private readonly removalProofs: RemovalProofs;
   /** Groups whose leaders have sent messages to a member that is not created yet. */
-  private readonly unborn = new Set<number>();
+  private readonly beingCreated = new Set<number>();
   private view = TopologyView.empty;
   private nodeId = 0;
   private lastReplicaId: number;
@@ -208,10 +208,11 @@ export class Replicas implements LocalSlots {
     const slot = this.byGroup.get(groupId);
     if (slot?.descriptor.memberId === message.to) {
       if (this.diskPressure.takes(message, slot.raft.kind)) slot.receive(message);
-    } else if (isLeaders(message) && this.mayBeBorn(groupId, message.to)) this.called(groupId, message);
-    else if (isCandidates(message)) {
+    } else if (isFromLeader(message) && this.leaderMayCreate(groupId, message.to))
+      this.createForLeader(groupId, message);
+    else if (isFromCandidate(message)) {
       const cut = this.view.cutFor(groupId);
-      if (cut !== undefined) this.reshapes.asked(cut, message.to);
+      if (cut !== undefined) this.reshapes.voteRequested(cut, message.to);
     }
   }
 
@@ -234,7 +235,7 @@ export class Replicas implements LocalSlots {
   readonly readNow: LocalSlots['readNow'] = (groupId, session, group, term, meant, reader) =>
     this.byGroup.get(groupId)?.serving.readNow(session, group, term, meant, reader);
 
-  execute(groupId: number, taken: SlotRequest<Reply, Asked>, expectedTerm: number): void {
+  execute(groupId: number, taken: SlotRequest<Reply, Payload>, expectedTerm: number): void {
     const { group } = taken;
     if (group.kind === 'unit') return this.units.begin(groupId, taken, group, expectedTerm);
     const request = taken as SlotRequest<Reply>;
@@ -265,7 +266,7 @@ export class Replicas implements LocalSlots {
     return { nodeId: slot.leaderNodeId, term: slot.raft.term };
   }
 
-  standing(groupId: number, memberId: MemberId, memberTerm: number): RemovalAnswer {
+  removalProof(groupId: number, memberId: MemberId, memberTerm: number): RemovalAnswer {
     const slot = this.byGroup.get(groupId);
     if (slot === undefined) return { verdict: 'unknown', term: 0 };
     return this.removalProofs.of(slot, memberId, memberTerm);
@@ -298,7 +299,7 @@ export class Replicas implements LocalSlots {
       // Create an initial voter even if it is no longer desired: the group may need its vote to make any change.
       if (!birthNodeIds.includes(nodeId) || this.byGroup.has(groupId) || this.past.hasAny(groupId)) continue;
       const voters = birthNodeIds.map((id) => memberOf(id, 0));
-      await this.giveBirth(place, memberOf(nodeId, 0), voters);
+      await this.createMember(place, memberOf(nodeId, 0), voters);
     }
     for (const slot of [...this.byGroup.values()])
       if (view.isOver(slot.descriptor) || this.reshapes.isLeftover(slot, view))
@@ -312,15 +313,15 @@ export class Replicas implements LocalSlots {
    * Creates the member that a leader has addressed. If another member of the group is here, that one must be removed first; recording the leader
    * gives it a node to ask.
    */
-  private called(groupId: number, message: Message): void {
+  private createForLeader(groupId: number, message: Message): void {
     this.parts.leaderHeard(groupId, { nodeId: nodeOf(message.from), term: message.term });
-    if (this.isHeld(groupId) || this.unborn.has(groupId)) return;
-    this.unborn.add(groupId);
+    if (this.isHeld(groupId) || this.beingCreated.has(groupId)) return;
+    this.beingCreated.add(groupId);
     void this.next(async () => {
       // Check again: the topology may have changed, or a replica may have been created meanwhile.
-      if (!this.isHeld(groupId) && this.mayBeBorn(groupId, message.to))
-        await this.giveBirth(this.view.place(groupId)!, message.to, []);
-      this.unborn.delete(groupId);
+      if (!this.isHeld(groupId) && this.leaderMayCreate(groupId, message.to))
+        await this.createMember(this.view.place(groupId)!, message.to, []);
+      this.beingCreated.delete(groupId);
     });
   }
 
@@ -333,11 +334,17 @@ export class Replicas implements LocalSlots {
     return this.byGroup.has(groupId) || this.damaged.get(groupId) !== undefined;
   }
 
-  private mayBeBorn(groupId: number, memberId: MemberId): boolean {
-    return mayBeCalled(this.view.place(groupId), memberId, this.nodeId) && !this.past.has(groupId, memberId);
+  private leaderMayCreate(groupId: number, memberId: MemberId): boolean {
+    return (
+      isDesiredNewMember(this.view.place(groupId), memberId, this.nodeId) && !this.past.has(groupId, memberId)
+    );
   }
 
-  private async giveBirth(place: GroupPlace, memberId: MemberId, voters: readonly MemberId[]): Promise<void> {
+  private async createMember(
+    place: GroupPlace,
+    memberId: MemberId,
+    voters: readonly MemberId[],
+  ): Promise<void> {
     await this.create(descriptorOf(place, memberId, voters));
   }
 

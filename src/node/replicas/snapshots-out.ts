@@ -39,7 +39,7 @@ interface Kept<R> {
 
 export class OutgoingSnapshots<R> {
   /** All snapshots not yet reported to their slots: waiting, under way, or failed. At most one for each member. */
-  private readonly asked = new Map<string, Wanted<R>>();
+  private readonly unreported = new Map<string, Wanted<R>>();
   private waiting: Wanted<R>[] = [];
   /** Nodes that answered `busy`; forgotten after `retryMs`, or when a transfer from here to that node ends. */
   private readonly busy = new Set<NodeId>();
@@ -63,7 +63,7 @@ export class OutgoingSnapshots<R> {
   }
 
   get active(): number {
-    return this.asked.size;
+    return this.unreported.size;
   }
 
   wanted(slot: Slot<R>, member: MemberId): void {
@@ -71,9 +71,9 @@ export class OutgoingSnapshots<R> {
     if (slot.state.own.mergeTarget?.hasAll) return;
     const key = keyOf(slot, member);
     // A repeated request, from a later term of this leader, is answered by the report that is still to come.
-    if (this.closed || this.asked.has(key)) return;
+    if (this.closed || this.unreported.has(key)) return;
     const wanted = { slot, member };
-    this.asked.set(key, wanted);
+    this.unreported.set(key, wanted);
     this.waiting.push(wanted);
     this.startNext();
   }
@@ -208,8 +208,8 @@ export class OutgoingSnapshots<R> {
 
   private report(wanted: Wanted<R>, ok: boolean): void {
     const key = keyOf(wanted.slot, wanted.member);
-    invariant(this.asked.has(key), "a snapshot's result is reported twice", { key });
-    this.asked.delete(key);
+    invariant(this.unreported.has(key), "a snapshot's result is reported twice", { key });
+    this.unreported.delete(key);
     if (!this.closed) wanted.slot.snapshotReported(wanted.member, ok);
   }
 }

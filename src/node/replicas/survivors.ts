@@ -15,7 +15,7 @@ export interface SurvivorsParts {
   topology(): TopologyView;
 }
 
-const LOOK_MS = 200;
+const CHECK_MS = 200;
 
 export class Survivors {
   private timer: Timer | undefined;
@@ -23,14 +23,14 @@ export class Survivors {
   constructor(private readonly parts: SurvivorsParts) {}
 
   start(): void {
-    this.timer = every(this.parts.env, LOOK_MS, () => this.look());
+    this.timer = every(this.parts.env, CHECK_MS, () => this.recoverGroups());
   }
 
   close(): void {
     this.timer?.cancel();
   }
 
-  private look(): void {
+  private recoverGroups(): void {
     const topology = this.parts.topology();
     for (const [groupId, survivor] of topology.survivors()) {
       const slot = this.parts.replicas.get(groupId);

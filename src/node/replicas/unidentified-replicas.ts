@@ -74,10 +74,10 @@ export class UnidentifiedReplicas {
   ): Iterable<ReplicaDescriptor> {
     for (const place of view.groups()) {
       const { groupId } = place.group;
-      const wished = desiredOf(place.group).find((member) => nodeOf(member) === nodeId);
-      const isHere = here.get(groupId)?.descriptor.memberId === wished;
-      if (wished !== undefined && !isHere && !this.past.has(groupId, wished))
-        yield descriptorOf(place, wished);
+      const desired = desiredOf(place.group).find((member) => nodeOf(member) === nodeId);
+      const isHere = here.get(groupId)?.descriptor.memberId === desired;
+      if (desired !== undefined && !isHere && !this.past.has(groupId, desired))
+        yield descriptorOf(place, desired);
       else if (place.group.birthNodeIds.includes(nodeId) && !here.has(groupId) && !this.past.hasAny(groupId))
         yield descriptorOf(place, memberOf(nodeId, 0));
     }

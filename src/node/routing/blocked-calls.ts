@@ -15,7 +15,7 @@ export interface Blocked {
   /** The group's leader reports that this part of the call may now succeed. */
   wake(groupId: number, part: number): void;
   /** Registers the call again in each group for which `isLost` says that the leader may have dropped it from its wait queue. */
-  lookAgain(isLost: (groupId: number, leaderNodeId: NodeId) => boolean): void;
+  registerAgain(isLost: (groupId: number, leaderNodeId: NodeId) => boolean): void;
   /** Resolves to false if the call ended in another way first, for example with an element. */
   unblock(by: UnblockedBy): Promise<boolean>;
   /** Closes the client's connection at shutdown, unless a request under way still brings an answer. */
@@ -41,7 +41,7 @@ export class BlockedCalls {
   /** Wakes a session's call, or with an empty `session` all calls that wait in the group. False: the session has no blocked call. */
   wake(groupId: number, session: string, part: number): boolean {
     if (session === '') {
-      this.lookAgain((lost) => lost === groupId);
+      this.registerAgain((lost) => lost === groupId);
       return true;
     }
     const call = this.calls.get(session);
@@ -51,7 +51,7 @@ export class BlockedCalls {
 
   /** The peer has lost its wait queues or can't reach this node, so the calls that waited there register again. */
   peerDown(peer: NodeId): void {
-    this.lookAgain((_groupId, leaderNodeId) => leaderNodeId === peer);
+    this.registerAgain((_groupId, leaderNodeId) => leaderNodeId === peer);
   }
 
   /** Resolves to whether the session was blocked and this ended its call. `mayUse`: the tables in which the caller may unblock clients. */
@@ -65,12 +65,12 @@ export class BlockedCalls {
   }
 
   /** Yields to the event loop when the turn's time is spent: there may be thousands of calls. */
-  private lookAgain(isLost: (groupId: number, leaderNodeId: NodeId) => boolean): void {
+  private registerAgain(isLost: (groupId: number, leaderNodeId: NodeId) => boolean): void {
     const calls = [...this.calls.values()];
     let at = 0;
     const goOn = (): void => {
       while (at < calls.length) {
-        calls[at++]!.lookAgain(isLost);
+        calls[at++]!.registerAgain(isLost);
         if (at < calls.length && isTurnSpent(this.env)) return this.env.defer(goOn);
       }
     };

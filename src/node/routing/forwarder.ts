@@ -20,7 +20,7 @@ import type { Tracer } from '../measures/tracer.js';
 import { BlockedCalls } from './blocked-calls.js';
 import { LargeReplies } from './large-replies.js';
 import { type ForwardedRequest, type ForwardOutcome, type Leadership, Outstanding } from './outstanding.js';
-import type { Asked } from './payload.js';
+import type { Payload } from './payload.js';
 import { PeerRequests } from './peer-requests.js';
 import {
   decodeReplyMessage,
@@ -54,9 +54,9 @@ export interface LocalSlots {
     meant?: Interval,
     reader?: number,
   ): ReadReplies;
-  execute(groupId: number, request: SlotRequest<Reply, Asked>, expectedTerm: number): void;
+  execute(groupId: number, request: SlotRequest<Reply, Payload>, expectedTerm: number): void;
   leadership(groupId: number): Leadership;
-  standing(groupId: number, memberId: MemberId, memberTerm: number): RemovalAnswer;
+  removalProof(groupId: number, memberId: MemberId, memberTerm: number): RemovalAnswer;
   askAcks(groupId: number, question: AckQuestion): void;
   /** Removes a blocked client from the slot's wait queue. */
   leave(groupId: number, session: string, part: number): void;
@@ -71,7 +71,7 @@ export class Forwarder {
   private nextRequestId: number;
   private readonly outstanding: Outstanding;
   private readonly questions = new Map<number, (leader: Leadership) => void>();
-  private readonly removalProofs = new Map<number, (standing: RemovalAnswer) => void>();
+  private readonly removalProofs = new Map<number, (proof: RemovalAnswer) => void>();
   private readonly acks = new Map<number, (answer: AckAnswer) => void>();
   private readonly writer = new ReplyWriter();
   private readonly requests: PeerRequests<WireRequest & { kind: 'execute' }>;
@@ -134,15 +134,15 @@ export class Forwarder {
   }
 
   /** Asks a peer whether a group has removed a member, whose term is `term`. `answer` is never called if no reply comes in time. */
-  askStanding(
+  askRemovalProof(
     peer: NodeId,
     groupId: number,
     memberId: MemberId,
     term: number,
-    answer: (standing: RemovalAnswer) => void,
+    answer: (proof: RemovalAnswer) => void,
   ): void {
     const requestId = ++this.nextRequestId;
-    const question = encodeRequest({ kind: 'standing', requestId, groupId, memberId, term });
+    const question = encodeRequest({ kind: 'removalProof', requestId, groupId, memberId, term });
     this.removalProofs.set(requestId, answer);
     this.env.after(REPLY_GRACE_MS, () => this.removalProofs.delete(requestId));
     this.transport.send(peer, 'request', question);
@@ -191,9 +191,9 @@ export class Forwarder {
       this.reply(from, { kind: 'leader', requestId, leaderNodeId: nodeId, term });
       return;
     }
-    if (request.kind === 'standing') {
-      const standing = this.local.standing(groupId, request.memberId, request.term);
-      this.reply(from, { kind: 'standing', requestId, ...standing });
+    if (request.kind === 'removalProof') {
+      const proof = this.local.removalProof(groupId, request.memberId, request.term);
+      this.reply(from, { kind: 'removalProof', requestId, ...proof });
       return;
     }
     if (request.kind === 'acks') return this.answerAcks(from, request);
@@ -215,7 +215,7 @@ export class Forwarder {
         this.questions.get(reply.requestId)?.({ nodeId: reply.leaderNodeId, term: reply.term });
         this.questions.delete(reply.requestId);
         break;
-      case 'standing':
+      case 'removalProof':
         this.removalProofs.get(reply.requestId)?.({ verdict: reply.verdict, term: reply.term });
         this.removalProofs.delete(reply.requestId);
         break;

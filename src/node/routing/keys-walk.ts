@@ -43,16 +43,16 @@ export function walkKeys(
 // Clients that wait for the same walk share its reply. It begins after all of them have asked, so it meets every key that
 // was there when each of them did.
 
-type Answer = (reply: Reply) => void;
-type Walk = (answer: Answer) => void;
+type OnReply = (reply: Reply) => void;
+type Walk = (answer: OnReply) => void;
 
 export class SharedWalks {
   /** Walks that have not begun, by name, oldest first. */
-  private readonly waiting = new Map<string, { readonly walk: Walk; readonly answers: Answer[] }>();
+  private readonly waiting = new Map<string, { readonly walk: Walk; readonly answers: OnReply[] }>();
   private isWalking = false;
 
   /** Queues a walk. `what` is its name: walks of the same name must give the same reply. */
-  take(what: string, walk: Walk, answer: Answer): void {
+  take(what: string, walk: Walk, answer: OnReply): void {
     const sameWalk = this.waiting.get(what);
     if (sameWalk !== undefined) sameWalk.answers.push(answer);
     else this.waiting.set(what, { walk, answers: [answer] });

@@ -10,7 +10,7 @@ import type { Leadership } from './forwarder.js';
 
 const ASK_EVERY_MS = 50;
 /** How long a report of "no leader" holds: longer than an election takes, shorter than clients wait. */
-const NOBODY_BELIEVED_MS = 3000;
+const NO_LEADER_VALID_MS = 3000;
 
 export interface LeaderSources {
   /** The nodes to ask for the group's leader, including this one if it has a replica. */
@@ -110,7 +110,7 @@ export class Leaders {
   }
 
   private isOutdated({ leader, sinceMs }: Known): boolean {
-    return leader.nodeId === 0 && this.env.monotonicMs() - sinceMs > NOBODY_BELIEVED_MS;
+    return leader.nodeId === 0 && this.env.monotonicMs() - sinceMs > NO_LEADER_VALID_MS;
   }
 
   private askSoon(delayMs: number): void {

@@ -15,7 +15,7 @@ import type { NodeId } from '../../rpc/transport.js';
 import type { Outcome, RefusalReason, SlotRequest } from '../../slot/requests/request.js';
 import { StallTimeout } from '../../slot/requests/stall-timeout.js';
 import type { FollowedRequest } from '../measures/tracer.js';
-import type { Asked } from './payload.js';
+import type { Payload } from './payload.js';
 import { recognized } from './wire.js';
 
 export interface Leadership {
@@ -30,7 +30,7 @@ export type ForwardOutcome =
   | { readonly kind: 'refused'; readonly why: RefusalReason; readonly leader: Leadership | undefined };
 
 /** A request of a session's queue (session-queue.ts) that goes to another node. */
-export interface ForwardedRequest extends Omit<SlotRequest<Reply, Asked>, 'done'> {
+export interface ForwardedRequest extends Omit<SlotRequest<Reply, Payload>, 'done'> {
   readonly followed?: FollowedRequest | undefined;
   /** Called exactly once for each attempt. */
   forwardingEnded(outcome: ForwardOutcome): void;

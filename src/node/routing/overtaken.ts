@@ -5,12 +5,12 @@
  * at the other slot, as long as only requests for other keys have overtaken it.
  */
 import { gate } from '../../commands/table.js';
-import type { Asked } from './payload.js';
+import type { Payload } from './payload.js';
 
 export interface Ordered {
   readonly kind: 'read' | 'write';
   readonly sequence: number;
-  readonly group: Asked;
+  readonly group: Payload;
 }
 
 /** Sequence numbers of the newest read and the newest write. */
@@ -54,7 +54,7 @@ export function overtaken<Request extends Ordered>(
 }
 
 /** The keys of a request; undefined if it may touch any key of its slot, like a script or a command without keys. */
-function keysOf(group: Asked): readonly string[] | undefined {
+function keysOf(group: Payload): readonly string[] | undefined {
   if (group.kind !== 'lone' && group.kind !== 'atomic') return undefined;
   const keys: string[] = [];
   for (const argv of group.commands) {

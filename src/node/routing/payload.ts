@@ -25,7 +25,7 @@ import {
 import type { Argv } from '../../slot/model/machine.js';
 import type { TableCommand, Unit, Watched } from './unit.js';
 
-export type Asked = Group | Unit;
+export type Payload = Group | Unit;
 
 const GUARD = Buffer.from('WATCH');
 const [UNIT, WATCHED, TABLE] = ['unit', 'watched', 'table'].map((name) => Buffer.from(`\0${name}`)) as [
@@ -35,19 +35,19 @@ const [UNIT, WATCHED, TABLE] = ['unit', 'watched', 'table'].map((name) => Buffer
 ];
 
 /** Whether it is written as an atomic group. */
-export function isAtomic(asked: Asked): boolean {
-  return asked.kind === 'atomic' || asked.kind === 'unit' || asked.watched !== undefined;
+export function isAtomic(payload: Payload): boolean {
+  return payload.kind === 'atomic' || payload.kind === 'unit' || payload.watched !== undefined;
 }
 
-export function writtenAsked(asked: Asked): readonly Argv[] {
-  if (asked.kind === 'unit') return writtenUnit(asked);
-  const commands = writtenCommands(asked);
-  if (asked.watched === undefined) return commands;
-  return [...asked.watched.map(({ token, keys }) => [GUARD, word(token), ...keys]), ...commands];
+export function encodePayload(payload: Payload): readonly Argv[] {
+  if (payload.kind === 'unit') return writtenUnit(payload);
+  const commands = writtenCommands(payload);
+  if (payload.watched === undefined) return commands;
+  return [...payload.watched.map(({ token, keys }) => [GUARD, word(token), ...keys]), ...commands];
 }
 
 /** Throws FormatError. */
-export function readAsked(kind: CommandGroup['kind'], written: readonly Argv[]): Asked {
+export function decodePayload(kind: CommandGroup['kind'], written: readonly Argv[]): Payload {
   const name = written[0]?.[0];
   if (kind === 'lone' || name === undefined) return readCommands(kind, written);
   if (name.equals(UNIT)) return readUnit(written.slice(1));

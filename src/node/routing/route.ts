@@ -8,7 +8,7 @@ import type { LogPlace } from '../../slot/apply/applier.js';
 import type { Interval } from '../../slot/model/position.js';
 import type { RefusalReason } from '../../slot/requests/request.js';
 import type { Leadership } from './forwarder.js';
-import type { Asked } from './payload.js';
+import type { Payload } from './payload.js';
 
 /** How a request ended for the client. `refused`: definitely not done. */
 export type RouteOutcome =
@@ -23,7 +23,7 @@ export interface RouteRequest {
   readonly kind: 'read' | 'write';
   /** Try this node's own replica first, if it has one. For reads only. */
   readonly here: boolean;
-  readonly group: Asked;
+  readonly group: Payload;
   /** Set for a blocking command: the number of this part of the client's call (clients/blocked/call.ts). */
   readonly waits?: number;
   /** The interval of keys that this node believes the slot to have; only for a table that has been split. */

@@ -25,7 +25,7 @@ import type { RouteOutcome } from './route.js';
 const POSITIONS_PER_HASH = 4294967296;
 
 /** The interval of names that a pattern can match; undefined in a table by hash, where any slot may have a match. */
-export function namesAsked(table: Slots, pattern: Buffer | undefined): Interval | undefined {
+export function namesMatching(table: Slots, pattern: Buffer | undefined): Interval | undefined {
   return isByRange(table) ? namesLike(pattern) : undefined;
 }
 

@@ -19,9 +19,9 @@ import type { Interval } from '../../slot/model/position.js';
 import { replyTo } from './answers.js';
 import { walkKeys } from './keys-walk.js';
 import type { RouteOutcome } from './route.js';
-import { namesAsked, slotOfCursor, slotsWith } from './scan-road.js';
+import { namesMatching, slotOfCursor, slotsWith } from './scan-road.js';
 
-export interface Part {
+export interface SlotPart {
   readonly slot: number;
   readonly argv: Args;
   /** For each of the part's keys, its index among the command's keys. */
@@ -32,7 +32,7 @@ export type Plan =
   | { readonly kind: 'one'; readonly slot: number }
   | {
       readonly kind: 'parts';
-      readonly parts: readonly Part[];
+      readonly parts: readonly SlotPart[];
       readonly policy: Policy;
       readonly keyCount: number;
     }
@@ -65,7 +65,7 @@ function reaches({ row, argv }: Request, slot: number, table: Slots): boolean {
 
 function planWithoutKeys({ row, argv }: Request, table: Slots): Plan {
   if (row.policy?.request === 'all_shards') {
-    const slots = slotsWith(table, row.way === 'names' ? namesAsked(table, argv[1]) : undefined);
+    const slots = slotsWith(table, row.way === 'names' ? namesMatching(table, argv[1]) : undefined);
     const parts = slots.map((slot) => ({ slot, argv, places: [] }));
     return { kind: 'parts', parts, policy: row.policy, keyCount: 0 };
   }
@@ -75,7 +75,7 @@ function planWithoutKeys({ row, argv }: Request, table: Slots): Plan {
   return { kind: 'one', slot: 0 };
 }
 
-function cut({ row, argv }: Request, slotOfEach: readonly number[]): Part[] {
+function cut({ row, argv }: Request, slotOfEach: readonly number[]): SlotPart[] {
   const { first, step } = row.keys!.range;
   const parts = new Map<number, { argv: Buffer[]; places: number[] }>();
   slotOfEach.forEach((slot, place) => {
@@ -92,7 +92,7 @@ function cut({ row, argv }: Request, slotOfEach: readonly number[]): Part[] {
 }
 
 /** `part`: the index in the plan's `parts`. */
-export type AskPart = (part: number, argv: Args, done: (outcome: RouteOutcome) => void) => void;
+export type SendPart = (part: number, argv: Args, done: (outcome: RouteOutcome) => void) => void;
 
 /** One plan that runs the command in each of these tables; `tableOf` gives the table of each part. */
 export function planOverTables(
@@ -116,11 +116,11 @@ export function runParts(
   row: CommandRow,
   plan: Plan & { kind: 'parts' },
   random: Random,
-  ask: AskPart,
+  ask: SendPart,
   answer: (reply: Reply) => void,
   isByRange: (part: number) => boolean,
   /** Restarts the whole read after a part was refused as `moved`. False: it was not restarted, and the refusal is the answer. */
-  anew: () => boolean,
+  restart: () => boolean,
 ): void {
   const outcomes: RouteOutcome[] = new Array(plan.parts.length);
   let left = plan.parts.length;
@@ -131,7 +131,7 @@ export function runParts(
       outcomes[at] = outcome;
       if (--left > 0) return;
       const isMoved = isRead(row) && outcomes.some((one) => one.kind === 'refused' && one.why === 'moved');
-      if (!isMoved || !anew()) answer(replyTo(merge(row, plan, outcomes, random)));
+      if (!isMoved || !restart()) answer(replyTo(merge(row, plan, outcomes, random)));
     };
     if (row.way === 'names')
       walkKeys(part.argv[1]!, isByRange(at), (argv, done) => ask(at, argv, done), ended);

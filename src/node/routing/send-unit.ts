@@ -11,11 +11,11 @@ import type { TopologyView } from '../world/topology.js';
 import type { RouteOutcome } from './route.js';
 import type { Router } from './router.js';
 import type { RequestSender } from './session-queue.js';
-import { askSlot } from './session-queue.js';
+import { sendToSlot } from './session-queue.js';
 import { homeOf, type Watched } from './unit.js';
 
 /** One command of a unit. */
-export interface Asked {
+export interface UnitCommand {
   readonly table: TableInfo;
   readonly request: Request;
 }
@@ -36,25 +36,25 @@ export interface UnitHost {
 const AGAIN_MS = 20;
 
 /** Sends the unit once all earlier requests of the session are answered. The caller must hold later ones until this resolves. */
-export async function askUnit(
+export async function sendUnit(
   host: UnitHost,
   queue: RequestSender,
-  asked: readonly Asked[],
+  unitCommands: readonly UnitCommand[],
   scriptUser: ScriptUserOf,
   watched: readonly Watched[] = [],
 ): Promise<RouteOutcome> {
   await new Promise<void>((resolve) => queue.whenAnswered(resolve));
   const { env, settings } = host.router;
   const untilMs = env.monotonicMs() + settings.noLeaderTimeoutMs;
-  const onlyReads = !asked.some(({ request }) => isWrite(request.row));
+  const onlyReads = !unitCommands.some(({ request }) => isWrite(request.row));
   const isNear = (groupId: number): boolean =>
     onlyReads && host.router.leaders.of(groupId)?.nodeId === host.router.nodeId;
   for (let attempt = 1; ; ) {
-    const now = asked.map((one) => ({
+    const now = unitCommands.map((one) => ({
       ...one,
       table: host.topology().tableById(one.table.tableId) ?? one.table,
     }));
-    const outcome = await askHome(queue, now, scriptUser, watched, isNear);
+    const outcome = await sendToHome(queue, now, scriptUser, watched, isNear);
     const why = outcome.kind === 'refused' ? outcome.why : undefined;
     // A WATCH token is valid only in the slot that issued it, so keys that moved count as changed.
     if (why === 'moved' && watched.length > 0) return { kind: 'refused', why: 'touched' };
@@ -68,23 +68,24 @@ export async function askUnit(
   }
 }
 
-function askHome(
+function sendToHome(
   queue: RequestSender,
-  asked: readonly Asked[],
+  unitCommands: readonly UnitCommand[],
   scriptUser: ScriptUserOf,
   watched: readonly Watched[],
   isNear: (groupId: number) => boolean,
 ): Promise<RouteOutcome> {
   // A script's functions are looked up in the home slot, so the home must be in the script's table.
-  const scripted = asked.find(({ request }) => request.row.group === 'scripting')?.table;
-  const atHome = scripted === undefined ? asked : asked.filter(({ table }) => table === scripted);
+  const scripted = unitCommands.find(({ request }) => request.row.group === 'scripting')?.table;
+  const atHome =
+    scripted === undefined ? unitCommands : unitCommands.filter(({ table }) => table === scripted);
   const groupIds = [
     ...atHome.flatMap(({ table, request }) => request.keys.map((key) => groupOfKey(table, key))),
     ...(scripted === undefined ? watched.flatMap(({ groupId, keys }) => keys.map(() => groupId)) : []),
   ];
   const home = homeOf(groupIds, isNear) ?? atHome[0]!.table.groups[0]!.groupId;
-  const commands = asked.map(({ table: { tableId }, request: { row, argv } }) => {
+  const commands = unitCommands.map(({ table: { tableId }, request: { row, argv } }) => {
     return { tableId, argv, user: scriptUser(row) };
   });
-  return askSlot(queue, home, 'write', { kind: 'unit', watched, commands });
+  return sendToSlot(queue, home, 'write', { kind: 'unit', watched, commands });
 }

@@ -30,7 +30,7 @@ import type { FollowedRequest } from '../measures/tracer.js';
 import type { ForwardedRequest, ForwardOutcome, Leadership, ReadReplies } from './forwarder.js';
 import { same } from './leaders.js';
 import { isOvertaken, type Newest, NONE, overtaken } from './overtaken.js';
-import type { Asked } from './payload.js';
+import type { Payload } from './payload.js';
 import { newRoute, sendAlong } from './reroute.js';
 import { MOVED, type RouteOutcome, type RouteRequest } from './route.js';
 import type { Router } from './router.js';
@@ -214,7 +214,7 @@ export class SessionQueue {
     }
     request.enter('queued');
     request.lane = lane;
-    request.followed = this.router.tracer?.asksSlot(groupId);
+    request.followed = this.router.tracer?.followSlotRequest(groupId);
     lane.queue.push(request);
     this.advance(lane);
   }
@@ -439,7 +439,7 @@ class QueuedRequest implements ForwardedRequest {
   lane: Lane | undefined;
   readonly kind: 'read' | 'write';
   here: boolean;
-  readonly group: Asked;
+  readonly group: Payload;
   readonly waits: number | undefined;
   readonly meant: Interval | undefined;
   followed: FollowedRequest | undefined;
@@ -558,11 +558,11 @@ function finalOutcome({ kind }: QueuedRequest, outcome: ForwardOutcome): RouteOu
 
 // Sends one request to a group's slot, and returns its outcome as a promise.
 
-export function askSlot(
+export function sendToSlot(
   queue: Pick<SessionQueue, 'execute'>,
   groupId: number,
   kind: 'read' | 'write',
-  group: Asked,
+  group: Payload,
   meant?: RouteRequest['meant'],
 ): Promise<RouteOutcome> {
   return new Promise((done) => queue.execute(groupId, { kind, here: false, group, meant, done }));

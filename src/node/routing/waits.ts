@@ -23,7 +23,7 @@ export interface WaitsParts {
   isGone(groupId: number): boolean;
 }
 
-export interface WaitWish {
+export interface WaitGoal {
   readonly needed: number;
   /** Infinity: until there are enough, or the connection is gone. */
   readonly timeoutMs: number;
@@ -38,7 +38,7 @@ const RETRY_MS = 50;
 export function countAcks(
   parts: WaitsParts,
   writes: ReadonlyMap<number, LogPlace>,
-  desired: WaitWish,
+  desired: WaitGoal,
 ): Promise<number> {
   return new Wait(parts, writes, desired).run();
 }
@@ -52,7 +52,7 @@ class Wait {
   constructor(
     private readonly parts: WaitsParts,
     private readonly writes: ReadonlyMap<number, LogPlace>,
-    private readonly desired: WaitWish,
+    private readonly desired: WaitGoal,
   ) {
     // WAIT 0 only reports the current count, so one round is enough.
     const timeoutMs = desired.needed > 0 ? desired.timeoutMs : Math.min(desired.timeoutMs, ROUND_MS);

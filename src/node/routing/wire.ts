@@ -34,7 +34,7 @@ import { decodeArgv, decodeList, encodeArgv } from '../../slot/model/lists.js';
 import { decodeInterval, encodeInterval, type Interval } from '../../slot/model/position.js';
 import type { RefusalReason } from '../../slot/requests/request.js';
 import { CONTEXT_BYTES } from '../measures/tracer.js';
-import { type Asked, isAtomic, readAsked, writtenAsked } from './payload.js';
+import { decodePayload, encodePayload, isAtomic, type Payload } from './payload.js';
 
 const VERSION = 1;
 /** The forms of an `execute`, and the flags added to them for a trace and for an interval. */
@@ -59,7 +59,7 @@ export type WireRequest =
       readonly remainingMs: number;
       readonly session: string;
       readonly access: 'read' | 'write';
-      readonly group: Asked;
+      readonly group: Payload;
       /** The sender accepts a reply in parts. A version without parts reads this form as an ordinary lone command. */
       readonly takesParts?: true;
       /** Set for a blocking command: the number of this part of the client's call. */
@@ -77,7 +77,7 @@ export type WireRequest =
     }
   | { readonly kind: 'leader'; readonly requestId: number; readonly groupId: number }
   | {
-      readonly kind: 'standing';
+      readonly kind: 'removalProof';
       readonly requestId: number;
       readonly groupId: number;
       readonly memberId: MemberId;
@@ -124,7 +124,7 @@ export type WireReply =
       readonly term: number;
     }
   | {
-      readonly kind: 'standing';
+      readonly kind: 'removalProof';
       readonly requestId: number;
       readonly verdict: Verdict;
       readonly term: number;
@@ -133,7 +133,7 @@ export type WireReply =
 /** What a node can say of a member: see removal-proof.ts. */
 export type Verdict = 'unknown' | 'member' | 'removed';
 
-const REQUEST_KINDS: readonly WireRequest['kind'][] = ['execute', 'leader', 'standing', 'acks', 'leave'];
+const REQUEST_KINDS: readonly WireRequest['kind'][] = ['execute', 'leader', 'removalProof', 'acks', 'leave'];
 const VERDICTS: readonly Verdict[] = ['unknown', 'member', 'removed'];
 
 export function encodeRequest(request: WireRequest): Buffer {
@@ -142,7 +142,7 @@ export function encodeRequest(request: WireRequest): Buffer {
   out.varint(request.requestId).varint(request.groupId);
   if (request.kind === 'leader') return out.finish();
   if (request.kind === 'leave') return out.text(request.session).varint(request.part).finish();
-  if (request.kind === 'standing') return out.varint(request.memberId).varint(request.term).finish();
+  if (request.kind === 'removalProof') return out.varint(request.memberId).varint(request.term).finish();
   const remainingMs = Math.max(0, Math.ceil(request.remainingMs));
   if (request.kind === 'acks') {
     out.varint(request.index).varint(request.term).varint(request.needed).varint(remainingMs);
@@ -150,7 +150,7 @@ export function encodeRequest(request: WireRequest): Buffer {
   }
   out.varint(request.expectedTerm).varint(remainingMs).text(request.session);
   out.u8(request.access === 'write' ? 1 : 0);
-  const commands = writtenAsked(request.group);
+  const commands = encodePayload(request.group);
   out.u8(formOf(request)).varint(commands.length);
   for (const argv of commands) encodeArgv(out, argv);
   if (request.waits !== undefined) out.varint(request.waits);
@@ -183,7 +183,7 @@ export function decodeRequest(bytes: Buffer): WireRequest {
   const meant = forms & MEANT ? decodeInterval(input) : undefined;
   const trace = forms & TRACED ? input.raw(CONTEXT_BYTES) : undefined;
   input.end();
-  const group = readAsked(form === ATOMIC ? 'atomic' : 'lone', commands);
+  const group = decodePayload(form === ATOMIC ? 'atomic' : 'lone', commands);
   const request: Execute = { kind, requestId, groupId, expectedTerm, remainingMs, session, access, group };
   if (form === IN_PARTS || form === WAITING) request.takesParts = true;
   if (waits !== undefined) request.waits = waits;
@@ -197,7 +197,7 @@ type Execute = { -readonly [Name in keyof Executed]: Executed[Name] };
 type Executed = WireRequest & { kind: 'execute' };
 
 function decodeQuestion(
-  kind: 'leader' | 'standing' | 'acks' | 'leave',
+  kind: 'leader' | 'removalProof' | 'acks' | 'leave',
   requestId: number,
   groupId: number,
   input: ByteReader,
@@ -228,7 +228,7 @@ const REPLY_KINDS: readonly WireReply['kind'][] = [
   'refused',
   'unknown',
   'leader',
-  'standing',
+  'removalProof',
   'acks',
   'part',
   'woken',
@@ -258,7 +258,7 @@ export function encodeReplyMessage(reply: WireReply): Buffer {
     case 'woken':
       out.varint(reply.groupId).text(reply.session).varint(reply.part);
       break;
-    case 'standing':
+    case 'removalProof':
       out.u8(VERDICTS.indexOf(reply.verdict)).varint(reply.term);
       break;
     case 'unknown':
@@ -286,7 +286,7 @@ export function decodeReplyMessage(bytes: Buffer): WireReply {
     }
     case 'leader':
       return { kind, requestId, leaderNodeId: input.varint(), term: input.varint() };
-    case 'standing': {
+    case 'removalProof': {
       // A verdict that only a later version knows counts as `unknown`.
       const verdict = VERDICTS[input.u8()] ?? 'unknown';
       return { kind, requestId, verdict, term: input.varint() };

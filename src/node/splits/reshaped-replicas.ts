@@ -34,7 +34,7 @@ const LEAD_ATTEMPTS = 50;
  * How long a merge waits for the source's local replica to apply `leave`. After that the replica is taken to have missed the end of its log for
  * good, and the target's replica is shut as damaged.
  */
-const GUEST_MS_MAX = 10_000;
+const SOURCE_WAIT_MS_MAX = 10_000;
 
 export class Reshapes {
   /** Slots that asked for a split or merge during startup. They wait, because the replica that they need may not be open yet. */
@@ -91,7 +91,7 @@ export class Reshapes {
    * A candidate of the new group asks for a vote here. If this node's slot came by a snapshot from after the split, it has no member of the group yet: then
    * an empty one is made, like a learner. It may vote, as it never promised anything, and never campaigns.
    */
-  asked(cut: Cut, memberId: MemberId): void {
+  voteRequested(cut: Cut, memberId: MemberId): void {
     const { groupId, sisterId } = cut;
     const isLacking = (slot: NodeSlot): boolean =>
       isSplit(slot, cut) && !slot.state.own.isChanging && this.replicas.mayCreate(sisterId, memberId);
@@ -122,7 +122,7 @@ export class Reshapes {
 
   private async takeIn(slot: NodeSlot, groupId: number): Promise<void> {
     const { env } = this.parts;
-    const untilMs = env.monotonicMs() + GUEST_MS_MAX;
+    const untilMs = env.monotonicMs() + SOURCE_WAIT_MS_MAX;
     for (; this.isHere(slot); await pause(env, AGAIN_MS)) {
       const source = this.replicas.get(groupId);
       if (source?.state.own.isLeaving && (await takeIn(this.parts, slot, source))) return;

@@ -19,7 +19,7 @@ export interface SlotChangesParts extends SplitParts {
   readonly aliveMs: number;
 }
 
-const LOOK_MS = 200;
+const CHECK_MS = 200;
 /** After an aborted attempt, the slot rests this many times as long as it took: clients may have been held meanwhile. */
 const REST_SHARE = 10;
 const REST_MS_MAX = 3000;
@@ -33,10 +33,10 @@ export class SlotChanges {
   constructor(private readonly parts: SlotChangesParts) {}
 
   start(): void {
-    this.timer = every(this.parts.env, LOOK_MS, () => {
+    this.timer = every(this.parts.env, CHECK_MS, () => {
       for (const groupId of this.parts.topology().changingGroupIds()) {
         const slot = this.parts.replicas.get(groupId);
-        if (slot?.isLeader) this.look(slot);
+        if (slot?.isLeader) this.advance(slot);
       }
     });
   }
@@ -46,25 +46,25 @@ export class SlotChanges {
     this.timer?.cancel();
   }
 
-  private look(slot: NodeSlot): void {
+  private advance(slot: NodeSlot): void {
     const topology = this.parts.topology();
     const { groupId } = slot.descriptor;
     const cut = topology.cutOf(groupId);
     const joint = topology.mergeOf(groupId);
-    if (cut !== undefined) this.lookAtCut(slot, cut);
-    if (joint !== undefined) this.lookAtMerge(slot, joint);
+    if (cut !== undefined) this.advanceSplit(slot, cut);
+    if (joint !== undefined) this.advanceMerge(slot, joint);
   }
 
-  private lookAtCut(slot: NodeSlot, cut: Cut): void {
+  private advanceSplit(slot: NodeSlot, cut: Cut): void {
     if (isSplit(slot, cut)) return;
     const isDone = (): boolean => isSplit(slot, cut);
     this.run('split', [slot], isDone, (leading) => split(this.parts, slot, cut, leading));
   }
 
-  private lookAtMerge(slot: NodeSlot, joint: Merge): void {
+  private advanceMerge(slot: NodeSlot, joint: Merge): void {
     const { replicas } = this.parts;
     const [target, source] = [replicas.get(joint.groupId), replicas.get(joint.guestId)];
-    if (source === undefined) return this.lookElsewhere(slot, joint);
+    if (source === undefined) return this.handOnLeadership(slot, joint);
     if (target === undefined || isMerged(target, source)) return;
     if (target.isLeader && source.isLeader) {
       const clock = { monotonicMs: () => this.parts.env.monotonicMs(), aliveMs: this.parts.aliveMs };
@@ -82,7 +82,7 @@ export class SlotChanges {
   }
 
   /** The slot expects a source that has no replica here any more. Hands the leadership on: another node may lead both, and cancel the merge. */
-  private lookElsewhere(slot: NodeSlot, { guestId }: Merge): void {
+  private handOnLeadership(slot: NodeSlot, { guestId }: Merge): void {
     if (slot.state.own.expectedSource !== guestId || !this.mayBegin(slot)) return;
     this.rest(slot, REST_MS_MAX);
     const next = nextNodeOf(slot);

@@ -3,7 +3,7 @@ import { type Env, pause } from '../../env.js';
 import type { NodeSlot } from '../world/node-slot.js';
 
 /** Interval between two checks of the condition. */
-const LOOK_MS = 5;
+const CHECK_MS = 5;
 
 export class WhileLeading {
   private readonly terms: readonly number[];
@@ -27,7 +27,7 @@ export class WhileLeading {
     const untilMs = this.env.monotonicMs() + mostMs;
     while (this.holds && !isSo()) {
       if (this.env.monotonicMs() >= untilMs) return false;
-      await pause(this.env, LOOK_MS);
+      await pause(this.env, CHECK_MS);
     }
     return this.holds;
   }

@@ -3,7 +3,7 @@ import type { Env } from '../../env.js';
 import { stepGroup } from '../../slot/model/group.js';
 import type { SlotEffects, Step } from '../../slot/model/steps.js';
 import type { SessionQueue } from '../routing/session-queue.js';
-import { askSlot } from '../routing/session-queue.js';
+import { sendToSlot } from '../routing/session-queue.js';
 
 /** Pause before a failed write is retried. */
 const AGAIN_MS = 200;
@@ -44,7 +44,7 @@ export class Finisher {
   private async write(home: number, groupId: number, step: Step): Promise<boolean> {
     const group = stepGroup(step);
     while (!this.closed && this.leads(home)) {
-      const outcome = await askSlot(this.session(), groupId, 'write', group);
+      const outcome = await sendToSlot(this.session(), groupId, 'write', group);
       if (outcome.kind === 'done' || this.isGone(groupId)) return true;
       await new Promise<void>((resolve) => void this.env.after(AGAIN_MS, resolve));
     }

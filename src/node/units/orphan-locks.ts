@@ -12,12 +12,12 @@ import type { Replicas } from '../replicas/replicas.js';
 import type { RestlessSlots } from '../replicas/restless-slots.js';
 import type { RouteOutcome } from '../routing/route.js';
 import type { SessionQueue } from '../routing/session-queue.js';
-import { askSlot } from '../routing/session-queue.js';
+import { sendToSlot } from '../routing/session-queue.js';
 import type { NodeSlot } from '../world/node-slot.js';
 import type { Finisher } from './finisher.js';
 
 /** Interval between two checks. A lock that is present at both counts as old. */
-export const LOOK_MS = 300;
+export const CHECK_MS = 300;
 
 export class OrphanLocks {
   /** Locks present at the last check, as `groupId/unit`. */
@@ -33,7 +33,7 @@ export class OrphanLocks {
     private readonly isGone: (groupId: number) => boolean,
   ) {}
 
-  look(): void {
+  sweep(): void {
     const seen = new Set<string>();
     for (const slot of this.restless.take()) {
       if (!slot.isLeader) continue;
@@ -84,7 +84,7 @@ export class OrphanLocks {
   }
 
   private write(groupId: number, step: Step): Promise<RouteOutcome> {
-    return askSlot(this.session(), groupId, 'write', stepGroup(step));
+    return sendToSlot(this.session(), groupId, 'write', stepGroup(step));
   }
 }
 

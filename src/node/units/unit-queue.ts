@@ -17,7 +17,7 @@ export interface QueuedUnit {
 }
 
 /** Units in one batch; the rest wait for a later one. */
-const TOGETHER_MAX = 64;
+const BATCH_MAX = 64;
 
 export class UnitQueue<One extends QueuedUnit> {
   private readonly running = new LockTable<readonly One[]>();
@@ -57,12 +57,12 @@ export class UnitQueue<One extends QueuedUnit> {
 
   private startNext(): void {
     const free = this.line.filter((one) => this.mayStart(one));
-    const together = free.filter(({ isAlone }) => !isAlone).slice(0, TOGETHER_MAX);
+    const batch = free.filter(({ isAlone }) => !isAlone).slice(0, BATCH_MAX);
     const alone = free.filter(({ isAlone }) => isAlone);
-    const started = new Set([...together, ...alone]);
+    const started = new Set([...batch, ...alone]);
     this.takeWaiting((one) => started.has(one));
     for (const one of alone) this.start([one]);
-    if (together.length > 0) this.start(together);
+    if (batch.length > 0) this.start(batch);
   }
 }
 

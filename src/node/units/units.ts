@@ -24,12 +24,12 @@ import type { CommandCosts } from '../measures/command-costs.js';
 import type { Replicas, UnitDriver } from '../replicas/replicas.js';
 import type { RouteOutcome } from '../routing/route.js';
 import type { Router } from '../routing/router.js';
-import { askSlot, SessionQueue } from '../routing/session-queue.js';
+import { SessionQueue, sendToSlot } from '../routing/session-queue.js';
 import { declaredLocks, joinedLocks, type LocksByGroup, type Unit } from '../routing/unit.js';
 import type { NodeSlot } from '../world/node-slot.js';
 import type { TopologyView } from '../world/topology.js';
 import { Finisher } from './finisher.js';
-import { LOOK_MS, OrphanLocks } from './orphan-locks.js';
+import { CHECK_MS, OrphanLocks } from './orphan-locks.js';
 import { ReadRun } from './read-run.js';
 import { type QueuedUnit, UnitQueue } from './unit-queue.js';
 import { refusalOf, tellAll, UnitRun, type UnitRunParts } from './unit-run.js';
@@ -40,7 +40,7 @@ interface UnitsNode {
   readonly channels: Pick<Channels, 'keysAreFollowed' | 'tellAll'>;
   readonly view: { readonly costs: Pick<CommandCosts, 'around'> };
   topology(): TopologyView;
-  keysMoved(groupId: number, asked: TableInfo): void;
+  keysMoved(groupId: number, pending: TableInfo): void;
 }
 
 export interface UnitsHost {
@@ -52,7 +52,7 @@ export interface UnitsHost {
 }
 
 /** A unit as it came from a client's node. */
-interface AskedUnit extends QueuedUnit {
+interface PendingUnit extends QueuedUnit {
   readonly unit: Unit;
   /** The topology by which `locks` assigns keys to groups. */
   readonly topology: TopologyView;
@@ -64,7 +64,7 @@ interface AskedUnit extends QueuedUnit {
 interface Home {
   readonly slot: NodeSlot;
   readonly term: number;
-  readonly queue: UnitQueue<AskedUnit>;
+  readonly queue: UnitQueue<PendingUnit>;
 }
 
 /** Attempts at a read-only unit without locks. */
@@ -110,8 +110,8 @@ export class Units implements UnitDriver {
   }
 
   start(): void {
-    this.timer = this.host.env.after(LOOK_MS, () => {
-      this.orphans.look();
+    this.timer = this.host.env.after(CHECK_MS, () => {
+      this.orphans.sweep();
       for (const home of this.homes.values()) this.refuseInVain(home);
       this.start();
     });
@@ -146,13 +146,13 @@ export class Units implements UnitDriver {
       this.count--;
       request.done(outcome);
     });
-    const asked: AskedUnit = {
+    const pending: PendingUnit = {
       ...{ unit, answer, deadlineMs: request.deadlineMs, isAlone: unit.watched.length > 0 },
       ...{ topology, locks: this.locksIn(topology, unit) },
     };
     const trials = this.trialsOf(unit, topology);
-    if (trials === undefined) home.queue.add(asked);
-    else this.readFirst(home, asked, trials).catch(this.host.fatal);
+    if (trials === undefined) home.queue.add(pending);
+    else this.readFirst(home, pending, trials).catch(this.host.fatal);
   }
 
   /**
@@ -173,9 +173,9 @@ export class Units implements UnitDriver {
   }
 
   /** Tries the unit as a read without locks. Queues it for locks if it writes, or if its keys keep changing. */
-  private async readFirst(home: Home, asked: AskedUnit, trials: readonly string[]): Promise<void> {
+  private async readFirst(home: Home, pending: PendingUnit, trials: readonly string[]): Promise<void> {
     for (let attempt = 0; attempt < READS_MAX; attempt++) {
-      const parts = this.partsOf(home, [asked]);
+      const parts = this.partsOf(home, [pending]);
       if (parts === undefined) break;
       const outcome = await new ReadRun({ ...parts, mayWrite: trials.length > 0 }).run();
       if (outcome === 'changed') continue;
@@ -186,13 +186,13 @@ export class Units implements UnitDriver {
       if ('kind' in outcome) {
         // A unit with locks may still succeed: it fetches rows in parts.
         if (outcome.why === 'replyTooLarge') break;
-        return asked.answer(refusalOf(outcome.why));
+        return pending.answer(refusalOf(outcome.why));
       }
       for (const name of trials) this.trials.hasRead(name);
       tellAll(outcome.txns, parts.tell);
-      return asked.answer({ kind: 'done', replies: outcome.replies });
+      return pending.answer({ kind: 'done', replies: outcome.replies });
     }
-    home.queue.add(asked);
+    home.queue.add(pending);
   }
 
   private locksIn(topology: TopologyView, unit: Unit): LocksByGroup {
@@ -206,7 +206,7 @@ export class Units implements UnitDriver {
     const known = this.homes.get(groupId);
     if (known !== undefined && leads(known)) return known;
     const { term } = slot.raft;
-    const queue = new UnitQueue<AskedUnit>((units) => this.drive(home, units));
+    const queue = new UnitQueue<PendingUnit>((units) => this.drive(home, units));
     const home: Home = { slot, term, queue };
     if (known !== undefined) this.refuseInVain(known);
     this.homes.set(groupId, home);
@@ -217,12 +217,12 @@ export class Units implements UnitDriver {
   private refuseInVain(home: Home): void {
     const nowMs = this.host.env.monotonicMs();
     const isLed = leads(home);
-    const isInVain = ({ deadlineMs }: AskedUnit): boolean => !isLed || deadlineMs <= nowMs;
+    const isInVain = ({ deadlineMs }: PendingUnit): boolean => !isLed || deadlineMs <= nowMs;
     for (const { answer } of home.queue.takeWaiting(isInVain)) answer(isLed ? TIMED_OUT : NOT_LEADER);
   }
 
   /** Runs a batch as one unit and splits the replies. If the batch fails as a whole, for example by its size, each unit runs alone. */
-  private async drive(home: Home, units: readonly AskedUnit[]): Promise<void> {
+  private async drive(home: Home, units: readonly PendingUnit[]): Promise<void> {
     const outcome = await this.runOne(home, units);
     if (units.length > 1 && isOfTheWhole(outcome, units)) {
       await Promise.all(units.map((one) => this.drive(home, [one])));
@@ -242,11 +242,11 @@ export class Units implements UnitDriver {
    *
    * Locks and effects use one topology: a change to a key that was locked in one slot and assigned to another would be lost.
    */
-  private runOne(home: Home, units: readonly AskedUnit[]): Promise<Outcome<Reply>> {
+  private runOne(home: Home, units: readonly PendingUnit[]): Promise<Outcome<Reply>> {
     const { env, node, fatal } = this.host;
     const parts = this.partsOf(home, units);
     if (parts === undefined) return Promise.resolve(NOT_LEADER);
-    const { id, asker } = parts;
+    const { id, sender } = parts;
     if (parts.deadlineMs <= env.monotonicMs()) return Promise.resolve(TIMED_OUT);
     return new Promise((answer) => {
       let late: Timer | undefined;
@@ -255,7 +255,7 @@ export class Units implements UnitDriver {
         commit: (step) => {
           // A deposed leader may learn the outcome much later. The unit stays under way until then, but its client gets `unknown` on time.
           late = env.after(node.router.settings.requestTimeoutMs, () => answer({ kind: 'unknown' }));
-          return asker.atHome('write', stepGroup(step), Number.POSITIVE_INFINITY);
+          return sender.atHome('write', stepGroup(step), Number.POSITIVE_INFINITY);
         },
         finish: (others) => this.finisher.finish(id, parts.home, others),
       });
@@ -271,8 +271,8 @@ export class Units implements UnitDriver {
   /** The parts for running these units as one; undefined if this node doesn't know all their tables. */
   private partsOf(
     { slot, term }: Home,
-    units: readonly AskedUnit[],
-  ): (Omit<UnitRunParts, 'commit' | 'finish'> & { readonly asker: UnitAsker }) | undefined {
+    units: readonly PendingUnit[],
+  ): (Omit<UnitRunParts, 'commit' | 'finish'> & { readonly sender: UnitSender }) | undefined {
     const { env, machine, node } = this.host;
     const home = slot.descriptor.groupId;
     const topology = node.topology();
@@ -291,7 +291,7 @@ export class Units implements UnitDriver {
     const id = `${home}.${term}.${node.incarnation}.${++this.runs}`;
     const { requestTimeoutMs } = node.router.settings;
     const nextDeadlineMs = (): number => env.monotonicMs() + requestTimeoutMs;
-    const asker = new UnitAsker(
+    const sender = new UnitSender(
       new SessionQueue(node.router, `unit:${id}`),
       slot,
       term,
@@ -299,7 +299,7 @@ export class Units implements UnitDriver {
       nextDeadlineMs,
     );
     return {
-      ...{ asker, env, machine: node.view.costs.around(machine) },
+      ...{ sender, env, machine: node.view.costs.around(machine) },
       ...{ id, home, topology, unit, locks, deadlineMs },
       nowMs: () => slot.clock.nowMs(),
       internal: (name) => slot.state.internal.get(name),
@@ -307,7 +307,7 @@ export class Units implements UnitDriver {
         const table = topology.place(groupId)?.table;
         // A step on a whole slot names no key, so it carries the slot's interval: the slot refuses it after a split or merge.
         const isOfAll = table?.starts !== undefined && group.kind === 'step' && isOfWholeSlot(group.step);
-        const outcome = await asker.ask(
+        const outcome = await sender.ask(
           kind,
           groupId,
           group,
@@ -332,14 +332,14 @@ function leads({ slot, term }: Home): boolean {
 }
 
 /** Whether the batch failed as a whole, with a refusal or one error for all commands, which may be due to only one of its units. */
-function isOfTheWhole(outcome: Outcome<Reply>, units: readonly AskedUnit[]): boolean {
+function isOfTheWhole(outcome: Outcome<Reply>, units: readonly PendingUnit[]): boolean {
   if (outcome.kind === 'refused') return outcome.why !== 'notLeader';
   const commands = units.reduce((sum, { unit }) => sum + unit.commands.length, 0);
   return outcome.kind === 'done' && outcome.replies.length !== commands;
 }
 
 /** Sends one unit's requests to the slots. */
-class UnitAsker {
+class UnitSender {
   constructor(
     private readonly queue: SessionQueue,
     private readonly home: NodeSlot,
@@ -358,7 +358,7 @@ class UnitAsker {
     // A large unit may be past its deadline by now. Each request still gets the usual timeout, as it would at any other slot.
     if (groupId === this.home.descriptor.groupId)
       return this.atHome(kind, group, Math.max(this.deadlineMs, this.nextDeadlineMs()), meant);
-    return askSlot(this.queue, groupId, kind, group, meant);
+    return sendToSlot(this.queue, groupId, kind, group, meant);
   }
 
   /** Sends a request to the local home replica, which refuses it outside the term in which the unit began. */

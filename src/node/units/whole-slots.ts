@@ -58,7 +58,7 @@ export class WholeSlots {
   }
 
   private async count(state: SlotState, table: TableInfo): Promise<void> {
-    const answers = await Promise.all(table.groups.map(({ groupId }) => this.look(groupId, 0, 0)));
+    const answers = await Promise.all(table.groups.map(({ groupId }) => this.listKeys(groupId, 0, 0)));
     state.keys = answers.reduce((sum, { size }) => sum + size, 0);
     this.counted.add(table.tableId);
   }
@@ -68,13 +68,13 @@ export class WholeSlots {
     const byName = isByRange(table);
     const slot = slotOf(table, typeof from === 'string' ? from : hashOf(from));
     const count = Math.max(walk.count, NAMES_AT_ONCE);
-    const { next, rows } = await this.look(table.groups[slot]!.groupId, from, count, byName);
+    const { next, rows } = await this.listKeys(table.groups[slot]!.groupId, from, count, byName);
     const end = slotAfter(table, slot) === undefined ? undefined : intervalOf(table, slot).to;
     const to = next ?? (typeof end === 'number' ? end * POSITIONS_PER_HASH : end);
     state.addNames({ from, to, rows }, walk);
   }
 
-  private async look(
+  private async listKeys(
     groupId: number,
     from: ScanPosition,
     count: number,

@@ -7,7 +7,7 @@ import { isDiskFull } from '../../storage/disk-full.js';
 import type { Files } from '../../storage/files.js';
 
 export const REGISTRATION_FILE = 'registration.json';
-const ROOM_LOOK_MS = 500;
+const ROOM_CHECK_MS = 500;
 
 export async function readJson<T>(files: Files, path: string): Promise<T | undefined> {
   const bytes = await files.readWhole(path);
@@ -61,7 +61,7 @@ export function fileKeeper(
         if (!isDiskFull(why)) throw why;
         env.log.warn('a file waits for room on the disk', { path });
       }
-      await pause(env, ROOM_LOOK_MS);
+      await pause(env, ROOM_CHECK_MS);
     }
   };
 }

@@ -63,7 +63,7 @@ interface Pending {
   readonly reject: (error: unknown) => void;
 }
 
-const NOBODY_WAITS = (): void => {};
+const NO_CALLBACK = (): void => {};
 
 export class SegmentedBinlog implements Binlog {
   readonly figures = { batches: 0, records: 0, entries: 0, bytes: 0 };
@@ -153,7 +153,7 @@ export class SegmentedBinlog implements Binlog {
   }
 
   async sampleSpace(): Promise<Space> {
-    await this.room.look();
+    await this.room.sample();
     return this.gauge.space;
   }
 
@@ -197,7 +197,7 @@ export class SegmentedBinlog implements Binlog {
     records: Pending['records'],
     bytes: number,
     sync: Pending['sync'],
-    written = NOBODY_WAITS,
+    written = NO_CALLBACK,
   ): Promise<void> {
     if (this.stopped !== undefined) return Promise.reject(this.stopped);
     if (this.closed) return Promise.reject(new Error('binlog: closed'));

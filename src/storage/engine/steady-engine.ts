@@ -36,7 +36,7 @@ export class EngineReopened extends Error {
   override readonly name = 'EngineReopened';
 }
 
-const LOOK_MS = 100;
+const CHECK_MS = 100;
 
 export async function openSteadyEngine(parts: SteadyEngineParts): Promise<Engine> {
   return new SteadyEngine(parts, await parts.open());
@@ -206,7 +206,7 @@ class SteadyEngine implements Engine {
 
   private pause(): Promise<void> {
     return new Promise((resolve) => {
-      const timer = this.parts.env.after(LOOK_MS, resolve);
+      const timer = this.parts.env.after(CHECK_MS, resolve);
       this.endPause = () => {
         timer.cancel();
         resolve();

@@ -56,18 +56,18 @@ export interface CallOptions {
   readonly runOverSlots?: (() => Promise<RouteOutcome>) | undefined;
 }
 
-interface Part extends CallPart {
+interface OpenPart extends CallPart {
   readonly number: number;
   /** The leader in whose wait queue this part stands. */
   leaderNodeId: NodeId | undefined;
-  /** What to send next: the command, or `look`, a read that asks whether it would succeed and so never has an unknown outcome. */
-  next: 'command' | 'look' | undefined;
+  /** What to send next: the command, or `probe`, a read that asks whether it would succeed and so never has an unknown outcome. */
+  next: 'command' | 'probe' | undefined;
   isKnown: boolean;
 }
 
 export class BlockedCall implements Blocked {
-  private parts: readonly Part[];
-  private asked: Part | undefined;
+  private parts: readonly OpenPart[];
+  private underWay: OpenPart | undefined;
   private isOver = false;
   private isLate = false;
   private timer: Timer | undefined;
@@ -80,7 +80,7 @@ export class BlockedCall implements Blocked {
     parts: readonly CallPart[],
     private readonly answer: Answer,
   ) {
-    this.parts = parts.map(unasked);
+    this.parts = parts.map(opened);
   }
 
   /** Whether the client counts as blocked: from when all parts have found nothing until it is answered, retries included, as in Redis. */
@@ -107,11 +107,11 @@ export class BlockedCall implements Blocked {
     this.goOn();
   }
 
-  lookAgain(isLost: (groupId: number, leaderNodeId: NodeId) => boolean): void {
+  registerAgain(isLost: (groupId: number, leaderNodeId: NodeId) => boolean): void {
     for (const part of this.parts) {
       if (part.leaderNodeId === undefined || !isLost(part.groupId, part.leaderNodeId)) continue;
       part.leaderNodeId = undefined;
-      part.next ??= 'look';
+      part.next ??= 'probe';
     }
     this.goOn();
   }
@@ -155,7 +155,7 @@ export class BlockedCall implements Blocked {
   }
 
   private goOn(): void {
-    if (this.asked !== undefined || this.isOver) return;
+    if (this.underWay !== undefined || this.isOver) return;
     if (this.unblocked !== undefined) return this.end(this.unblocked.ending);
     const refusal = this.host.refusal();
     if (refusal !== undefined) return this.end(refusal);
@@ -165,16 +165,16 @@ export class BlockedCall implements Blocked {
     } else if (this.retry === undefined) this.ask(part);
   }
 
-  private ask(part: Part): void {
+  private ask(part: OpenPart): void {
     const { next, groupId, argv } = part;
     const { runOverSlots } = this.options;
     part.next = undefined;
-    this.asked = part;
+    this.underWay = part;
     if (next === 'command' && runOverSlots !== undefined)
       return void runOverSlots().then((outcome) => this.answered(part, next, outcome));
     part.leaderNodeId = undefined;
     this.host.queue.execute(groupId, {
-      kind: next === 'look' ? 'read' : this.options.kind,
+      kind: next === 'probe' ? 'read' : this.options.kind,
       here: false,
       group: { kind: 'lone', commands: [argv] },
       waits: part.number,
@@ -183,23 +183,28 @@ export class BlockedCall implements Blocked {
   }
 
   /** `leader`: the leader that has queued the client, if the command found nothing. */
-  private answered(part: Part, asked: 'command' | 'look', outcome: RouteOutcome, leader?: Leadership): void {
-    invariant(this.asked === part, 'a blocked call has two requests under way', {
+  private answered(
+    part: OpenPart,
+    sent: 'command' | 'probe',
+    outcome: RouteOutcome,
+    leader?: Leadership,
+  ): void {
+    invariant(this.underWay === part, 'a blocked call has two requests under way', {
       groupId: part.groupId,
       part: part.number,
     });
-    this.asked = undefined;
+    this.underWay = undefined;
     if (outcome.kind === 'refused' && outcome.why === 'moved') return this.moved(part.groupId);
-    if (outcome.kind === 'refused' && PASSING.has(outcome.why)) return this.refused(part, asked, outcome);
+    if (outcome.kind === 'refused' && PASSING.has(outcome.why)) return this.refused(part, sent, outcome);
     if (outcome.kind === 'unknown') return this.end(CLOSE);
     if (outcome.kind !== 'done') return this.end(replyTo(outcome));
     const reply = outcome.replies[0]!;
     const isNothing = reply.kind === 'null';
-    const wasAnswered = asked === 'command' || this.options.kind === 'read';
+    const wasAnswered = sent === 'command' || this.options.kind === 'read';
     part.isKnown = true;
     if (!isNothing && wasAnswered) return this.end(reply);
     if (!isNothing) part.next = 'command';
-    else if (leader === undefined) part.next ??= 'look';
+    else if (leader === undefined) part.next ??= 'probe';
     part.leaderNodeId = leader?.nodeId ?? part.leaderNodeId;
     if (this.isOver) this.leave(part);
     else this.goOn();
@@ -208,14 +213,14 @@ export class BlockedCall implements Blocked {
   private moved(groupId: number): void {
     if (this.isOver) return;
     for (const part of this.parts) this.leave(part);
-    this.parts = this.host.partsNow(groupId).map(unasked);
+    this.parts = this.host.partsNow(groupId).map(opened);
     this.later();
   }
 
-  private refused(part: Part, asked: 'command' | 'look', outcome: RouteOutcome): void {
+  private refused(part: OpenPart, sent: 'command' | 'probe', outcome: RouteOutcome): void {
     if (this.isOver) return;
     if (this.isLate && !part.isKnown) return this.end(replyTo(outcome));
-    part.next ??= asked;
+    part.next ??= sent;
     this.later();
   }
 
@@ -239,13 +244,13 @@ export class BlockedCall implements Blocked {
     unblocked?.settle(unblocked.ending === ending);
   }
 
-  private leave(part: Part): void {
+  private leave(part: OpenPart): void {
     const { leaderNodeId, groupId, number } = part;
     part.leaderNodeId = undefined;
     if (leaderNodeId !== undefined) this.host.leave(leaderNodeId, groupId, this.host.queue.name, number);
   }
 }
 
-function unasked(part: CallPart, number: number): Part {
+function opened(part: CallPart, number: number): OpenPart {
   return { ...part, number, leaderNodeId: undefined, next: 'command', isKnown: false };
 }

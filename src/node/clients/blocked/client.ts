@@ -8,9 +8,9 @@ import { groupOfKey } from '../../../slot/model/layout.js';
 import { CROSS_SLOT, replyTo } from '../../routing/answers.js';
 import type { UnblockedBy } from '../../routing/blocked-calls.js';
 import type { RouteOutcome } from '../../routing/route.js';
-import { askUnit } from '../../routing/send-unit.js';
+import { sendUnit } from '../../routing/send-unit.js';
 import type { SessionQueue } from '../../routing/session-queue.js';
-import { askSlot } from '../../routing/session-queue.js';
+import { sendToSlot } from '../../routing/session-queue.js';
 import { nameOfReader } from '../../routing/wire.js';
 import { type Asking, denialOf } from '../permission.js';
 import type { SessionHost } from '../session-host.js';
@@ -18,7 +18,7 @@ import type { Client, SlotRequests } from '../slot-requests.js';
 import { BlockedCall, type CallHost } from './call.js';
 import { firstPart, partsOf } from './parts.js';
 
-export interface ClientPlace extends Asking {
+export interface BlockingSession extends Asking {
   readonly host: SessionHost;
   readonly port: 'plain' | 'cluster';
   readonly queue: SessionQueue;
@@ -34,7 +34,7 @@ export class BlockedClient {
   private isGone = false;
   private sendsNoMore = false;
 
-  constructor(private readonly place: ClientPlace) {}
+  constructor(private readonly session: BlockingSession) {}
 
   /** Starts a blocking call. False: with these arguments the command doesn't block, and the caller must run it. */
   begin(request: Request, answer: Answer): boolean {
@@ -53,7 +53,7 @@ export class BlockedClient {
     timeoutMs: number,
     answer: Answer,
   ): Promise<void> {
-    const { env } = this.place.host.router;
+    const { env } = this.session.host.router;
     const now = request.row.waits!.now!;
     const dueMs = env.monotonicMs() + timeoutMs;
     const outcomes = await Promise.all(keys.map((key) => this.ask(key, now.question(key))));
@@ -65,24 +65,24 @@ export class BlockedClient {
   }
 
   private ask(key: Buffer, argv: Args): Promise<RouteOutcome> {
-    const { current, queue } = this.place;
+    const { current, queue } = this.session;
     const table = current.info;
     if (table === undefined) return Promise.resolve({ kind: 'refused', why: 'noLeader' });
     const group = { kind: 'lone', commands: [argv] } as const;
-    return askSlot(queue, groupOfKey(table, key), 'read', group);
+    return sendToSlot(queue, groupOfKey(table, key), 'read', group);
   }
 
   private wait(request: Request, timeoutMs: number, answer: Answer): void {
-    const { current } = this.place;
+    const { current } = this.session;
     const table = current.info;
     if (table === undefined) return answer(current.absence);
     const refusal = this.refusalOf(request);
     if (refusal !== undefined) return answer(refusal);
     const parts = partsOf(request, table);
-    const { queue, scriptUser } = this.place;
+    const { queue, scriptUser } = this.session;
     const runOverSlots =
       parts === undefined
-        ? () => askUnit(this.place.host, queue, [{ table, request }], scriptUser)
+        ? () => sendUnit(this.session.host, queue, [{ table, request }], scriptUser)
         : undefined;
     const kind = isWrite(request.row) ? 'write' : 'read';
     const options = { tableId: table.tableId, kind, timeoutMs, runOverSlots } as const;
@@ -124,7 +124,7 @@ export class BlockedClient {
 
   /** Unblocks a client of this node. Resolves to whether it was blocked, in a table that this connection may use. */
   async unblock(clientId: number, by: UnblockedBy): Promise<boolean> {
-    const { host, current } = this.place;
+    const { host, current } = this.session;
     const mine = new Set(current.neighbours.map(({ tableId }) => tableId));
     const session = `${host.incarnation}:${clientId}`;
     const mayUse = (tableId: number): boolean => current.isOperator || mine.has(tableId);
@@ -135,32 +135,32 @@ export class BlockedClient {
   }
 
   private refusalOf(request: Request): Reply | undefined {
-    const { current, host, port } = this.place;
+    const { current, host, port } = this.session;
     const table = current.info;
     if (table === undefined) return current.absence;
     // A user's rights may be revoked while the client is blocked.
-    const denied = host.topology().users && denialOf(host, this.place, request);
+    const denied = host.topology().users && denialOf(host, this.session, request);
     if (denied !== undefined) return denied;
     if (port === 'plain') return undefined;
-    const plan = this.place.slots.planIn(table, request);
+    const plan = this.session.slots.planIn(table, request);
     if ('redirect' in plan) return plan.redirect;
     return plan.kind === 'crossSlot' ? CROSS_SLOT : undefined;
   }
 
   private hostOf(request: Request, asked: TableInfo): CallHost {
-    const { env, forwarder, local, nodeId } = this.place.host.router;
+    const { env, forwarder, local, nodeId } = this.session.host.router;
     let known = asked;
     return {
       env,
       calls: forwarder.blocked,
-      queue: this.place.queue,
+      queue: this.session.queue,
       leave(leaderNodeId, groupId, session, part) {
         if (leaderNodeId === nodeId) local.leave(groupId, session, part);
         else forwarder.leave(leaderNodeId, groupId, session, part);
       },
       partsNow: (groupId) => {
-        this.place.host.keysMoved(groupId, known);
-        const table = this.place.current.info;
+        this.session.host.keysMoved(groupId, known);
+        const table = this.session.current.info;
         known = table ?? known;
         return table === undefined ? [] : (partsOf(request, table) ?? firstPart(request, table));
       },
