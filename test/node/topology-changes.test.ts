@@ -120,3 +120,10 @@ test('on a full disk a change waits and a stop succeeds; a damaged change is ref
   files.corrupt(`${TOPOLOGY_CHANGES_FOLDER}/${epoch}.json`, () => Buffer.from('{}'));
   await assert.rejects(readTopology(files), new RegExp(`topology-changes/${epoch}.json is damaged`));
 });
+
+test('a topology that is saved once more, as after a full disk, leaves no change that leads nowhere', async () => {
+  const [files, history] = [new SimFiles(), new TopologyHistory(6, SLOTS)];
+  const file = await savedWithChanges(files, history);
+  await file.save(history.topology);
+  assert.deepEqual(await readTopology(files), history.topology);
+});
