@@ -53,16 +53,27 @@ type State =
   | 'rerouted'
   | 'answered';
 
-const NEXT_STATES: Readonly<Record<State, readonly State[]>> = {
-  held: ['queued'],
-  queued: ['sent', 'moved', 'rerouting', 'answered'],
-  sent: ['answered', 'retry', 'moved'],
-  retry: ['queued', 'answered'],
-  moved: ['rerouting', 'answered'],
-  rerouting: ['rerouted'],
-  rerouted: ['answered'],
-  answered: [],
-};
+/** Whether a request may go from `state` to `next`. A switch, not a table: where `next` is a constant, one or two comparisons remain. */
+function mayEnter(next: State, state: State): boolean {
+  switch (next) {
+    case 'held':
+      return false;
+    case 'queued':
+      return state === 'held' || state === 'retry';
+    case 'sent':
+      return state === 'queued';
+    case 'retry':
+      return state === 'sent';
+    case 'moved':
+      return state === 'sent' || state === 'queued';
+    case 'rerouting':
+      return state === 'moved' || state === 'queued';
+    case 'rerouted':
+      return state === 'rerouting';
+    case 'answered':
+      return state !== 'held' && state !== 'rerouting' && state !== 'answered';
+  }
+}
 
 /** With this many lanes, a session drops its idle ones before it opens another. */
 const LANES_MAX = 256;
@@ -471,8 +482,12 @@ class QueuedRequest implements ForwardedRequest {
 
   enter(next: State): void {
     const { state, groupId, sequence } = this;
-    const isAllowed = NEXT_STATES[state].includes(next);
-    invariant(isAllowed, 'a request changed its state out of turn', { state, next, groupId, sequence });
+    invariant(mayEnter(next, state), 'a request changed its state out of turn', {
+      state,
+      next,
+      groupId,
+      sequence,
+    });
     this.state = next;
   }
 
