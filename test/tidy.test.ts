@@ -151,7 +151,7 @@ interface Import {
 const sources = readSources();
 
 test('the rules below see what they judge', () => {
-  const slot = sources.find(({ path }) => path === 'slot/requests/proposals.ts');
+  const slot = sources.find(({ path }) => path === 'slot/slot.ts');
   const targets = importsOf(slot!).map(({ target }) => target);
   assert.ok(targets.includes('raft/raft.ts') && targets.includes('env.ts'), targets.join());
   const probe = (body: string): Source => ({ path: 'raft/probe.ts', text: `/** */\n${body}` });

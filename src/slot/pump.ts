@@ -14,6 +14,7 @@ import { type Env, type Timer, TURN_BUDGET_MS } from '../env.js';
 import type { Binlog } from '../storage/binlog/binlog.js';
 import { SaveBatch } from './async/save-batch.js';
 import type { Slot } from './slot.js';
+import type { SlotPump } from './slot-parts.js';
 
 /** How often resting slots get a tick. */
 const RESTING_LOOK_MS = 250;
@@ -28,7 +29,7 @@ const CATCH_UP_MS = 200;
 /** Delay of a sync that may wait: half of the second that is promised, as the sync takes time itself. */
 const SYNC_LATER_MS = 500;
 
-export class Pump<R> {
+export class Pump<R> implements SlotPump<Slot<R>> {
   private readonly slots = new Set<Slot<R>>();
   private woken = new Set<Slot<R>>();
   /** Slots that may be waiting for the clock: checked at every tick. */
@@ -154,10 +155,9 @@ export class Pump<R> {
 
   private tick(nowMs: number): void {
     for (const slot of this.awake) {
-      const { quiescence } = slot;
-      if (nowMs < quiescence.dueMs && quiescence.dueMs !== Number.POSITIVE_INFINITY) continue;
+      if (nowMs < slot.tickDueMs && slot.tickDueMs !== Number.POSITIVE_INFINITY) continue;
       slot.tick(nowMs);
-      if (!quiescence.isResting || this.woken.has(slot)) continue;
+      if (!slot.isResting || this.woken.has(slot)) continue;
       this.awake.delete(slot);
       this.onRest(slot);
     }
@@ -169,7 +169,7 @@ export class Pump<R> {
     const isAll = nowMs >= this.idleLookMs;
     if (isAll) this.idleLookMs = nowMs + IDLE_LOOK_MS;
     for (const slot of this.slots)
-      if ((isAll || nowMs >= slot.quiescence.dueMs) && !this.awake.has(slot)) slot.tick(nowMs);
+      if ((isAll || nowMs >= slot.tickDueMs) && !this.awake.has(slot)) slot.tick(nowMs);
   }
 
   /** Includes the slot in every tick. */

@@ -15,23 +15,17 @@ import type { StateMeta } from './state/record.js';
 import type { Resident } from './state/resident.js';
 import type { SlotState } from './state/state.js';
 
-/** The parts of the slot that are used here. `stored` is replaced together with its state. */
-interface StoredSlot {
+/** The slot (slot.ts) as this file sees it. `stored` is replaced together with its state. */
+export interface ReshapedSlot<R> {
   readonly state: SlotState;
   readonly raft: Raft;
+  readonly applier: Applier<R>;
+  readonly serving: Serving<R>;
+  readonly isClosed: boolean;
   stored: StoredState | undefined;
+  report(event: { readonly kind: 'handoverDue' }): void;
   wake(): void;
-}
-
-export interface ReshapedParts<R> {
-  readonly applier: Pick<Applier<R>, 'index' | 'term' | 'isIdle' | 'isMidEntry' | 'isAhead'>;
-  // biome-ignore lint/suspicious/noExplicitAny: whose slot it serves makes no difference here.
-  readonly serving: Serving<R, any>;
-  isClosed(): boolean;
-  /** Lets waiting requests be proposed. */
-  letIn(): void;
-  /** Asks the node to hand over rows to the new slot, or to take in those of the merged one. */
-  reshape(): void;
+  wakeToPropose(): void;
 }
 
 export class Reshaping<R> {
@@ -42,10 +36,7 @@ export class Reshaping<R> {
   /** An upper bound for the index of the last entry that was proposed here. */
   private proposedIndex = 0;
 
-  constructor(
-    private readonly slot: StoredSlot,
-    private readonly parts: ReshapedParts<R>,
-  ) {}
+  constructor(private readonly slot: ReshapedSlot<R>) {}
 
   /** True while new writes wait, and go into no entry. */
   get isHeld(): boolean {
@@ -66,8 +57,7 @@ export class Reshaping<R> {
 
   /** Whether a leader has applied what earlier leaders logged, and what it has proposed itself. */
   private get knowsItsLog(): boolean {
-    const { applier } = this.parts;
-    const { raft } = this.slot;
+    const { applier, raft } = this.slot;
     return applier.term === raft.term && applier.index >= Math.min(this.proposedIndex, raft.status.lastIndex);
   }
 
@@ -83,15 +73,13 @@ export class Reshaping<R> {
   }
 
   private get isUpToDate(): boolean {
-    const { applier } = this.parts;
-    const { raft } = this.slot;
+    const { applier, raft } = this.slot;
     return applier.term === raft.term && applier.index >= raft.commitIndex;
   }
 
   /** True when the whole log is applied, and no change of members or leader is under way. */
   get isAtRest(): boolean {
-    const { applier } = this.parts;
-    const { raft } = this.slot;
+    const { applier, raft } = this.slot;
     const { configuration, lastIndex, transferringTo } = raft.status;
     const isPlain = configuration.votersOutgoing.length + configuration.learners.length === 0;
     return isPlain && transferringTo === 0 && applier.isIdle && applier.index === lastIndex;
@@ -108,14 +96,13 @@ export class Reshaping<R> {
 
   /** The engine's meta, if the engine holds the state as it is now. */
   get writtenMeta(): StateMeta | undefined {
-    const { applier } = this.parts;
-    const { state, stored } = this.slot;
+    const { applier, state, stored } = this.slot;
     const isWritten = stored?.meta.appliedIndex === applier.index && !applier.isMidEntry;
     return isWritten && !state.hasUnwritten ? stored?.meta : undefined;
   }
 
   isAt(index: number): boolean {
-    return this.parts.applier.index === index && !this.parts.applier.isMidEntry;
+    return this.slot.applier.index === index && !this.slot.applier.isMidEntry;
   }
 
   hold(): void {
@@ -124,12 +111,12 @@ export class Reshaping<R> {
 
   letGo(): void {
     this.isWaiting = false;
-    this.parts.letIn();
+    this.slot.wakeToPropose();
   }
 
   /** Proposes a step of the change: the only thing that is proposed while the slot is held. */
   propose(step: Step): boolean {
-    const isProposed = this.parts.serving.proposals.proposeOwn(step);
+    const isProposed = this.slot.serving.proposals.proposeOwn(step);
     this.proposedIndex = this.slot.raft.status.lastIndex;
     this.slot.wake();
     return isProposed;
@@ -137,25 +124,24 @@ export class Reshaping<R> {
 
   /** Called in each turn, after entries were applied. */
   turn(): void {
-    const { applier, serving } = this.parts;
-    const { state } = this.slot;
+    const { applier, serving, state } = this.slot;
     if (state.own.isChanging && !applier.isAhead && !this.isAsked) {
       this.isAsked = true;
-      this.parts.reshape();
+      this.slot.report({ kind: 'handoverDue' });
     }
     if (!this.hasMisdirected || !this.isUpToDate) return;
     this.hasMisdirected = false;
     serving.moved();
-    this.parts.letIn();
+    this.slot.wakeToPropose();
   }
 
   /** Called when the engine has the new state. */
   done(stored: StoredState, resident: Resident): void {
-    if (this.parts.isClosed()) return;
+    if (this.slot.isClosed) return;
     this.isAsked = false;
     this.slot.state.replace(stored.stateId, stored.meta.keys, resident);
     this.slot.stored = stored;
-    this.parts.serving.moved();
+    this.slot.serving.moved();
     this.slot.wake();
   }
 }

@@ -7,17 +7,14 @@
  */
 import { isTurnSpent } from '../env.js';
 import { NOBODY } from '../raft/message.js';
-import type { Raft } from '../raft/raft.js';
 import type { RaftStatus } from '../raft/ready.js';
 import type { BinlogEntry } from '../storage/binlog/binlog.js';
-import type { LogPlace } from './apply/applier.js';
+import type { ApplyListener, LogPlace } from './apply/applier.js';
 import type { EntryRun, RunHost } from './apply/apply.js';
 import { BlockedClients } from './blocked/clients.js';
-import type { ReplicaDescriptor } from './model/descriptor.js';
 import { type Group, keysNamedBy, namesNoKey } from './model/group.js';
 import { nameOf } from './model/keys.js';
 import type { Interval } from './model/position.js';
-import type { SlotClock } from './model/stamp.js';
 import { ANY_KEY, NeedsLog } from './model/txn.js';
 import { type AckQuestion, Acks } from './requests/acks.js';
 import { areUntouched, diesAtMs } from './requests/guard.js';
@@ -28,38 +25,17 @@ import { Proposals } from './requests/proposals.js';
 import { Reads } from './requests/reads.js';
 import type { SlotRequest } from './requests/request.js';
 import { Requests } from './requests/requests.js';
-import type { SlotParts } from './slot-parts.js';
+import type { ServedSlot } from './requests/served-slot.js';
+import type { SlotChannels } from './slot-parts.js';
 import { DueKeys } from './state/due-keys.js';
-import type { Loader } from './state/loader.js';
 import { RangeCache } from './state/ranges.js';
-import type { SlotState } from './state/state.js';
 import { ReadView } from './state/view.js';
 import { Trials } from './trials.js';
 
 /** Most keys that are tracked for client-side caches, over all slots of the node. */
 const WATCHED_KEYS_MAX = 1_000_000;
 
-/** The parts of the slot that are used here. */
-export interface ServedSlot {
-  readonly descriptor: ReplicaDescriptor;
-  readonly clock: SlotClock;
-  readonly state: SlotState;
-  readonly isLeader: boolean;
-  readonly appliedTo: LogPlace;
-  readonly reshaping: { holdsMisdirected(): boolean };
-  wake(): void;
-  wakeGroup(): void;
-}
-
-export interface ServingHost {
-  readonly raft: Raft;
-  readonly loader: Loader;
-  isClosed(): boolean;
-  /** Whether a read may see the state. */
-  mayRead(): boolean;
-}
-
-export class Serving<R, S extends ServedSlot> {
+export class Serving<R> implements ApplyListener<R> {
   readonly requests: Requests<R>;
   readonly acks: Acks;
   readonly proposals: Proposals<R>;
@@ -76,19 +52,17 @@ export class Serving<R, S extends ServedSlot> {
   private spokenIndex = 0;
 
   constructor(
-    private readonly slot: S,
-    private readonly host: ServingHost,
-    private readonly parts: SlotParts<R, S>,
+    private readonly slot: ServedSlot<R>,
+    private readonly channels: SlotChannels,
   ) {
-    const { env, machine, settings, figures } = parts;
-    const { raft, loader } = host;
-    const { clock, state } = slot;
+    const { env, machine, settings, raft, loader, clock, state } = slot;
+    const { figures, duePace } = slot.shared;
     const nowMs = (): number => env.monotonicMs();
     this.requests = new Requests({
       nowMs,
       timeoutMs: settings.requestTimeoutMs,
       seesSlot: (group) => namesNoKey(group, machine),
-      letIn: () => parts.wakeToPropose(slot),
+      letIn: () => slot.wakeToPropose(),
       unguarded: (request, pending) => {
         if (request.group.watched === undefined) return request;
         const { watched, ...group } = request.group;
@@ -104,7 +78,7 @@ export class Serving<R, S extends ServedSlot> {
       comeAgain: (request) => this.lockQueue.add(request),
     });
     this.lockQueue = new LockQueue(env, state.locks, machine, {
-      isReady: () => slot.isLeader && slot.appliedTo.term === raft.term,
+      isReady: () => slot.isLeader && slot.applier.term === raft.term,
       take: (request) => this.take(request),
     });
     this.reads = new Reads(this.requests, state, clock, machine, loader, {
@@ -114,40 +88,37 @@ export class Serving<R, S extends ServedSlot> {
       wantClock: () => this.dueKeys.wantClock(),
       leaseHolds: () => raft.leaseHolds(nowMs()),
       isTurnSpent: () => isTurnSpent(env),
-      wakeLast: () => parts.wakeLast(slot),
+      wakeLast: () => slot.wakeLast(),
       inUse: () => slot.wakeGroup(),
       readBytesMax: settings.readBytesMax,
       figures,
     });
     this.acks = new Acks(raft, slot.descriptor.isAsync === true, settings.outstandingRequestsMax);
-    this.proposals = new Proposals(env, raft, this.requests, clock, {
-      ...settings,
-      featureLevel: parts.featureLevel,
-    });
-    this.dueKeys = new DueKeys(state, clock, this.proposals, slot, parts.duePace);
+    this.proposals = new Proposals(slot, this.requests);
+    this.dueKeys = new DueKeys(state, clock, this.proposals, slot, duePace);
     this.blocked = this.newBlockedClients();
     state.watches.waiting = this.blocked?.lines;
   }
 
   execute(request: SlotRequest<R>, expectedTerm: number): void {
-    const { raft } = this.host;
+    const { raft } = this.slot;
     const { kind: role, term } = raft;
     const mayRead = request.here && request.kind === 'read' && role === 'follower';
     const serves = role === 'leader' || (mayRead && raft.status.leader !== NOBODY);
-    if (this.host.isClosed() || !serves || (expectedTerm !== 0 && expectedTerm !== term)) {
+    if (this.slot.isClosed || !serves || (expectedTerm !== 0 && expectedTerm !== term)) {
       return request.done({ kind: 'refused', why: 'notLeader' });
     }
-    const isOwn = isHere(this.slot.state.own, this.parts.machine, request);
+    const isOwn = isHere(this.slot.state.own, this.slot.machine, request);
     if (!isOwn && !this.slot.reshaping.holdsMisdirected())
       return request.done({ kind: 'refused', why: 'moved' });
-    const { outstandingRequestsMax } = this.parts.settings;
+    const { outstandingRequestsMax } = this.slot.settings;
     const isFull = this.requests.outstanding + this.lockQueue.size >= outstandingRequestsMax;
     // The step that releases a unit's locks is admitted beyond the bound: all requests that fill the slot may be waiting for those keys.
     if (isFull && !this.lockQueue.freesKeys(request.group)) {
       return request.done({ kind: 'refused', why: 'busy' });
     }
     if (request.kind === 'write' && this.isTried(request)) return;
-    if (request.kind === 'write' && this.parts.diskLow(this.slot, request.group)) {
+    if (request.kind === 'write' && this.slot.hasNoRoomFor(request.group)) {
       return request.done({ kind: 'refused', why: 'diskFull' });
     }
     if (request.waits !== undefined && this.blocked !== undefined) this.blocked.take(request);
@@ -158,16 +129,16 @@ export class Serving<R, S extends ServedSlot> {
   private isTried(request: SlotRequest<R>): boolean {
     const { session, group, meant, reader } = request;
     if (group.kind !== 'lone' || group.commands.length !== 1) return false;
-    const name = this.parts.machine.mayOnlyRead?.(group.commands[0]!);
+    const name = this.slot.machine.mayOnlyRead?.(group.commands[0]!);
     if (name === undefined || !this.trials.isDue(name)) return false;
     try {
       const replies = this.isUpToDateFor(session, group, 0, meant, reader)
-        ? this.reads.tried(group, this.parts.featureLevel())
+        ? this.reads.tried(group, this.slot.peers.featureLevel())
         : undefined;
       if (replies === undefined) return false;
       this.trials.hasRead(name);
       // Answered later, as all other requests are: the caller may still be sending more.
-      this.parts.env.defer(() => request.done({ kind: 'done', replies }));
+      this.slot.env.defer(() => request.done({ kind: 'done', replies }));
       return true;
     } catch (thrown) {
       if (!(thrown instanceof NeedsLog)) throw thrown;
@@ -179,20 +150,19 @@ export class Serving<R, S extends ServedSlot> {
   private take(request: SlotRequest<R>): void {
     if (request.reader !== undefined && this.isReading(request)) this.remember(request.reader, request.group);
     this.requests.take(request);
-    if (request.kind === 'write') this.parts.wakeToPropose(this.slot);
+    if (request.kind === 'write') this.slot.wakeToPropose();
     else this.slot.wake();
   }
 
   private isReading({ kind, group }: SlotRequest<R>): boolean {
-    const { machine } = this.parts;
+    const { machine } = this.slot;
     if (kind === 'read' || group.kind === 'atomic') return true;
     return group.kind === 'lone' && group.commands.some((argv) => machine.readsToo?.(argv));
   }
 
   private newBlockedClients(): BlockedClients<R> | undefined {
-    const { slot, parts } = this;
-    const { env, machine } = parts;
-    const { state, clock } = slot;
+    const { slot, channels } = this;
+    const { env, machine, state, clock } = slot;
     if (machine.waiting === undefined) return undefined;
     return new BlockedClients(machine.waiting, {
       env,
@@ -203,10 +173,10 @@ export class Serving<R, S extends ServedSlot> {
       },
       write: (request) => this.lockQueue.add(request),
       view: () => new ReadView(state, clock.nowMs(), new RangeCache(), clock.lastStampMs),
-      tell: (waiter) => parts.tellBlocked(slot, waiter),
-      tellAll: (from) => parts.tellAllBlocked(slot, from),
+      tell: (waiter) => channels.wakeClient(slot.descriptor.groupId, waiter),
+      tellAll: (from) => channels.wakeAllClients(slot.descriptor.groupId, from),
       wake: () => slot.wake(),
-      wakeLast: () => parts.wakeLast(slot),
+      wakeLast: () => slot.wakeLast(),
       isTurnSpent: () => isTurnSpent(env),
     });
   }
@@ -230,49 +200,49 @@ export class Serving<R, S extends ServedSlot> {
     meant: Interval | undefined,
     reader: number | undefined,
   ): boolean {
-    const { raft } = this.host;
+    const { raft } = this.slot;
     const isOthers = expectedTerm !== 0 && expectedTerm !== raft.term;
-    const mustWait = this.host.isClosed() || !this.slot.isLeader || isOthers || this.requests.hasOf(session);
-    if (mustWait || !isHere(this.slot.state.own, this.parts.machine, { group, meant })) return false;
+    const mustWait = this.slot.isClosed || !this.slot.isLeader || isOthers || this.requests.hasOf(session);
+    if (mustWait || !isHere(this.slot.state.own, this.slot.machine, { group, meant })) return false;
     if (!this.lockQueue.isFree(session, group)) return false;
     if (reader !== undefined) this.remember(reader, group);
-    return this.host.mayRead() && this.slot.appliedTo.index >= raft.commitIndex;
+    return this.slot.mayRead() && this.slot.applier.index >= raft.commitIndex;
   }
 
   /** Registers the keys of a read for client-side caching, before it runs, so that no change is missed. */
   private remember(reader: number, group: Group): void {
-    const { machine, slotCount } = this.parts;
+    const { machine, shared } = this.slot;
     const names = keysNamedBy(group, machine).map(nameOf);
-    this.slot.state.watches.readers.remember(reader, names, WATCHED_KEYS_MAX / slotCount());
+    this.slot.state.watches.readers.remember(reader, names, WATCHED_KEYS_MAX / shared.slotCount);
   }
 
   private tellReaders(): void {
     const { readers } = this.slot.state.watches;
-    if (readers.hasNews) this.parts.copiesAreOld(readers.takeNews());
+    if (readers.hasNews) this.channels.invalidate(readers.takeNews());
   }
 
   askAcks(question: AckQuestion): void {
-    if (this.host.isClosed() || !this.slot.isLeader) return question.answer({ kind: 'refused' });
+    if (this.slot.isClosed || !this.slot.isLeader) return question.answer({ kind: 'refused' });
     this.acks.add(question);
-    this.host.raft.hurry();
+    this.slot.raft.hurry();
     this.slot.wake();
   }
 
   /** Asks the core for a read index for all reads that have come since the last call. */
   askReadIndex(): void {
-    const { requests, parts } = this;
-    if (!requests.hasReadsToAsk || requests.readRoundsOut >= parts.settings.readRoundsMax) return;
+    const { requests, slot } = this;
+    if (!requests.hasReadsToAsk || requests.readRoundsOut >= slot.settings.readRoundsMax) return;
     const context = ++this.readContext;
     requests.askFor(context);
-    this.host.raft.readIndex(context, parts.env.monotonicMs());
+    this.slot.raft.readIndex(context, slot.env.monotonicMs());
   }
 
   /** Runs every read that may run now, and answers every question about acknowledgements that can be answered. */
   answer(): void {
-    if (this.host.mayRead()) {
+    if (this.slot.mayRead()) {
       // Before the reads: some are of blocking commands that have just arrived, and would take elements that earlier clients wait for.
       this.blocked?.serve();
-      this.reads.serve(this.slot.appliedTo.index);
+      this.reads.serve(this.slot.applier.index);
     }
     this.acks.look();
     this.tellReaders();
@@ -299,22 +269,30 @@ export class Serving<R, S extends ServedSlot> {
     this.tellReaders();
     if (!speaks) return;
     this.spokenIndex = index;
-    this.parts.publish(this.slot, run.notices);
+    this.channels.publish(this.slot.descriptor.groupId, run.notices);
   }
 
-  speaksFor({ index, term }: LogPlace): boolean {
+  isFollowed(entry: LogPlace): boolean {
+    return this.channels.keysAreFollowed() && this.speaksFor(entry);
+  }
+
+  partApplied(): void {
+    this.requests.moved();
+  }
+
+  private speaksFor({ index, term }: LogPlace): boolean {
     return term === this.ledTerm && index > this.spokenIndex;
   }
 
   lead({ lastIndex, replacesLost }: RaftStatus): void {
-    if (replacesLost) this.parts.figures.elections++;
+    if (replacesLost) this.slot.shared.figures.elections++;
     this.slot.state.locks.goByState();
-    this.ledTerm = this.host.raft.term;
+    this.ledTerm = this.slot.raft.term;
     this.spokenIndex = 0;
     // The former leader may have died with messages that it had not sent.
-    if (this.parts.keysAreFollowed()) this.parts.publish(this.slot, [ANY_KEY]);
+    if (this.channels.keysAreFollowed()) this.channels.publish(this.slot.descriptor.groupId, [ANY_KEY]);
     this.slot.state.watches.readers.allChanged();
-    this.slot.state.watches.restart(this.parts.env.random.u32());
+    this.slot.state.watches.restart(this.slot.env.random.u32());
     this.slot.clock.lead(this.slot.state.expiry.nextMs !== Number.POSITIVE_INFINITY);
     this.proposals.lead(lastIndex);
   }

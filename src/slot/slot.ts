@@ -7,13 +7,13 @@
  *
  * The leader of an async group applies and answers once an entry is in its file. Raft counts it as saved only when it is synced,
  * so votes, commit and the followers' state are the same as in a quorum group, and so is a checkpoint: it is written once all that
- * it holds is committed. What this leader applied early and another leader's log cut is rolled back (rollback.ts) and counted (lost-writes.ts).
+ * it holds is committed. What this leader applied early and another leader's log cut is rolled back (early-apply.ts) and counted (lost-writes.ts).
  *
  * Left out: what commands mean (the machine), which requests are allowed (the router), where bytes go (the node).
  */
 
 import { invariant } from '../assert.js';
-import { isTurnSpent } from '../env.js';
+import { type Env, isTurnSpent } from '../env.js';
 import { pushAll } from '../lists.js';
 import type { ConfigurationResult } from '../raft/leader.js';
 import { membersOf } from '../raft/membership.js';
@@ -21,51 +21,70 @@ import type { MemberId, Message } from '../raft/message.js';
 import { Raft } from '../raft/raft.js';
 import type { ConfigurationChange, EntryLoad, RaftStatus, Ready } from '../raft/ready.js';
 import type { BinlogEntry, RecoveredReplica } from '../storage/binlog/binlog.js';
-import { Applier } from './apply/applier.js';
+import { Applier, type ApplierHost } from './apply/applier.js';
 import type { EntryRun } from './apply/apply.js';
-import { EarlyApply } from './async/early-apply.js';
-import type { LostWriteCount } from './async/lost-writes.js';
+import { EarlyApply, type EarlyApplyHost } from './async/early-apply.js';
 import { recordsOf, type SaveBatch } from './async/save-batch.js';
 import { campaignTurn } from './campaign-turn.js';
 import { Freezer } from './checkpoint/freezer.js';
 import type { StoredState } from './checkpoint/states.js';
-import { entriesFor } from './log-loads.js';
 import { forgotten, initialConfiguration, nodeOf, type ReplicaDescriptor } from './model/descriptor.js';
-import { type Group, keysOf } from './model/group.js';
+import type { Group } from './model/group.js';
+import type { StateMachine } from './model/machine.js';
 import { SlotClock } from './model/stamp.js';
-import { Quiescence } from './quiescence.js';
 import type { AckQuestion } from './requests/acks.js';
 import type { SlotRequest } from './requests/request.js';
 import type { Requests } from './requests/requests.js';
-import { Reshaping } from './reshaping.js';
+import type { ServedSlot } from './requests/served-slot.js';
+import { type ReshapedSlot, Reshaping } from './reshaping.js';
 import { Serving } from './serving.js';
-import { raftSettings, type SlotParts, type SlotSettings } from './slot-parts.js';
-import { Installs, type ReceivedSnapshot } from './snapshot/install.js';
+import {
+  raftSettings,
+  type SlotDisks,
+  type SlotEvent,
+  type SlotParts,
+  type SlotPeers,
+  type SlotSettings,
+  type SlotShares,
+} from './slot-parts.js';
+import { type InstallHost, Installs, type ReceivedSnapshot } from './snapshot/install.js';
 import { LogTail } from './snapshot/log-tail.js';
-import { Loader } from './state/loader.js';
+import { Loader, type LoaderHost } from './state/loader.js';
 import type { StateMeta } from './state/record.js';
 import type { SlotState } from './state/state.js';
 
 export type { SlotParts, SlotSettings };
 
-export class Slot<R> {
+/** Its parts can't import this class. They see it through the interfaces that it implements. */
+export class Slot<R>
+  implements ServedSlot<R>, ApplierHost<R>, LoaderHost, InstallHost, EarlyApplyHost, ReshapedSlot<R>
+{
+  readonly env: Env;
+  readonly machine: StateMachine<R>;
+  readonly settings: SlotSettings;
+  readonly shared: SlotShares;
+  readonly disks: SlotDisks<Slot<R>>;
+  readonly peers: SlotPeers<Slot<R>>;
+
   readonly raft: Raft;
   readonly clock: SlotClock;
-  private readonly applier: Applier<R>;
-  private readonly freezer: Freezer;
-  /** Applies entries of async groups before they are committed. */
-  private readonly ahead: EarlyApply | undefined;
+  readonly loader: Loader;
+  readonly applier: Applier<R>;
+  readonly freezer: Freezer;
+  readonly serving: Serving<R>;
+  readonly reshaping: Reshaping<R>;
+  /** Snapshots that replace state and log. */
+  readonly installs: Installs;
+  /** Applies entries before they are committed; async groups only. */
+  private readonly earlyApply: EarlyApply | undefined;
+  private readonly tail: LogTail;
+
   private durableIndex: number;
   /** The engine's state of this slot: that of the newest complete checkpoint. */
   stored: StoredState | undefined;
-  /** Snapshots that replace state and log. */
-  readonly installs: Installs;
-  private readonly tail: LogTail;
-  private readonly loader: Loader;
-  readonly serving: Serving<R, Slot<R>>;
-  readonly quiescence: Quiescence<R>;
-  readonly reshaping: Reshaping<R>;
-  private closed = false;
+  /** The time from which on the slot needs a tick; Infinity: it rests. Of a thousand slots most only wait for their next heartbeat. */
+  tickDueMs = 0;
+  isClosed = false;
 
   constructor(
     readonly replicaId: number,
@@ -75,23 +94,21 @@ export class Slot<R> {
     recovered: RecoveredReplica | undefined,
     private readonly parts: SlotParts<R, Slot<R>>,
   ) {
-    const { env, settings } = parts;
+    const { env, machine, settings, shared, disks } = parts;
+    this.env = env;
+    this.machine = machine;
+    this.settings = settings;
+    this.shared = shared;
+    this.disks = disks;
+    this.peers = parts.peers;
     const applied = { index: meta?.appliedIndex ?? 0, term: meta?.appliedTerm ?? 0 };
     this.durableIndex = applied.index;
     this.stored = meta && { stateId: state.stateId, meta };
-    this.tail = new LogTail(settings.logTailBytes, parts.slotCount, recovered);
+    this.tail = new LogTail(settings.logTailBytes, () => shared.slotCount, recovered);
     this.clock = new SlotClock(env);
     if (meta !== undefined) this.clock.observe(meta.timeMs);
-    this.loader = new Loader(parts, state);
-    this.installs = new Installs(parts.engine, {
-      replicaId,
-      wants: ({ term, meta }) => this.wants(term, meta.appliedIndex),
-      isMidEntry: () => this.applier.isMidEntry,
-      leftBehind: () => this.state.leftBehind,
-      switchTo: (snapshot) => this.switchTo(snapshot),
-      wake: () => this.wake(),
-      fatal: parts.fatal,
-    });
+    this.loader = new Loader(this, state);
+    this.installs = new Installs(disks.engine, this);
     this.raft = new Raft({
       id: descriptor.memberId,
       configuration: meta?.configuration ?? initialConfiguration(descriptor),
@@ -104,35 +121,11 @@ export class Slot<R> {
       random: env.random,
       settings: raftSettings(parts, descriptor),
     });
-    this.applier = new Applier(applied, state, parts.machine, this.loader, {
-      mustWait: () => this.installs.waiting || state.own.isChanging || parts.applyHeld(this),
-      aheadIsFull: parts.aheadIsFull,
-      mayApply: () => parts.mayApply(this),
-      pace: { isTurnSpent: () => isTurnSpent(env), announceBusy: parts.announceBusy },
-      wakeLast: () => parts.wakeLast(this),
-      around: (entry, isCommitted) => this.serving.around(entry, isCommitted),
-      isFollowed: (entry) => parts.keysAreFollowed() && this.serving.speaksFor(entry),
-      moved: () => this.requests.moved(),
-      applied: (entry, run) => this.entryApplied(entry, run),
-      settled: (entry) => this.entrySettled(entry),
-      read: (from, bytesMax) => parts.binlog.read(replicaId, from, bytesMax),
-      fatal: parts.fatal,
-      wake: () => this.wake(),
-    });
-    this.freezer = new Freezer(state, this.clock, this.applier, {
-      configuration: () => this.raft.status.configuration,
-      // Applying may have waited for this.
-      frozen: () => this.wake(),
-    });
-    this.serving = new Serving<R, Slot<R>>(
-      this,
-      { raft: this.raft, loader: this.loader, isClosed: () => this.closed, mayRead: () => this.mayRead() },
-      parts,
-    );
-    this.ahead = descriptor.isAsync ? this.newEarlyApply(recovered?.ledTerms ?? []) : undefined;
-    const { raft, serving, installs } = this;
-    this.quiescence = new Quiescence({ raft, serving, installs });
-    this.reshaping = this.newReshaping();
+    this.applier = new Applier(applied, state, machine, this.loader, this);
+    this.freezer = new Freezer(state, this.clock, this.applier, this);
+    this.serving = new Serving(this, parts.channels);
+    this.earlyApply = descriptor.isAsync ? new EarlyApply(this, recovered?.ledTerms ?? []) : undefined;
+    this.reshaping = new Reshaping(this);
   }
 
   get requests(): Requests<R> {
@@ -171,14 +164,27 @@ export class Slot<R> {
   }
 
   receive(message: Message): void {
-    if (this.closed || this.installs.isInstalling) return;
+    if (this.isClosed || this.installs.isInstalling) return;
     this.raft.step(message, this.now());
     this.wake();
   }
 
-  /** Called by the pump's clock, from `quiescence.dueMs` on; cheap when nothing is due. */
+  /** Called by the pump's clock, from `tickDueMs` on; cheap when nothing is due. */
   tick(nowMs: number): void {
-    if (this.quiescence.tick(nowMs)) this.wake();
+    const { requests, acks, dueKeys } = this.serving;
+    const isRaftDue = nowMs >= this.raft.nextTickMs && !this.installs.isInstalling;
+    if (isRaftDue) this.raft.tick(nowMs);
+    requests.expire(nowMs);
+    acks.expire(nowMs);
+    dueKeys.look();
+    if (isRaftDue) this.wake();
+  }
+
+  /** True when nothing waits for the clock and no client for an answer: the pump need not tick the slot until something happens. */
+  get isResting(): boolean {
+    const { acks, requests } = this.serving;
+    const isAsked = requests.outstanding > 0 || acks.waitingCount > 0;
+    return this.raft.nextTickMs === Number.POSITIVE_INFINITY && !isAsked;
   }
 
   /** Called when a node is gone or unreachable: if it led this group, another leader may be elected, and messages to it may be lost. */
@@ -187,7 +193,7 @@ export class Slot<R> {
     for (const member of this.membersOn(nodeId)) {
       this.raft.unreachable(member, this.now());
       const turn = campaignTurn(this.raft.status.configuration, this.descriptor, member);
-      this.raft.suspectLeader(member, turn * this.parts.settings.campaignStaggerMs, this.now());
+      this.raft.suspectLeader(member, turn * this.settings.campaignStaggerMs, this.now());
       this.wake();
     }
   }
@@ -195,7 +201,7 @@ export class Slot<R> {
   /** Until `untilMs` no member counts as lost for being silent. */
   beLenient(untilMs: number): void {
     this.raft.beLenient(untilMs, this.now());
-    this.quiescence.look();
+    this.planTick();
   }
 
   /** Whether the group has a member on that node. */
@@ -252,18 +258,18 @@ export class Slot<R> {
       this.handle(ready, batch);
       owesAck ||= this.isAcknowledging(ready);
     }
-    this.ahead?.look();
-    if (!owesAck && !this.ahead?.isGoingBack) this.applier.turn();
-    this.ahead?.decide();
+    this.earlyApply?.look();
+    if (!owesAck && !this.earlyApply?.isGoingBack) this.applier.turn();
+    this.earlyApply?.decide();
     this.reshaping.turn();
     this.installs.turn(batch.records, batch.afterSave);
     this.serving.answer();
-    this.quiescence.look();
+    this.planTick();
   }
 
   /** Freezes the state for a checkpoint; undefined when it must wait or there is nothing new. */
   freeze(): ReturnType<Freezer['freeze']> {
-    if (this.closed || this.installs.isOutdated || this.ahead?.isGoingBack) return undefined;
+    if (this.isClosed || this.installs.isOutdated || this.earlyApply?.isGoingBack) return undefined;
     const freeze = this.freezer.freeze(this.durableIndex);
     // Even without a checkpoint, log may be freed: the slot's share of the tail may have shrunk, or a follower may no longer need it.
     if (freeze === undefined) this.releaseLog();
@@ -298,49 +304,68 @@ export class Slot<R> {
   /** Called when a leader offers a snapshot. False when this replica needs none, or the leader is of another term. */
   offered(message: Extract<Message, { kind: 'snapshot' }>): boolean {
     this.receive(message);
-    return this.wants(message.term, message.mark.index);
+    return this.wantsSnapshot(message.term, message.mark.index);
   }
 
   /** Closes the replica. Requests that are not in the log are refused; the others' outcome is unknown. */
   close(): void {
-    this.closed = true;
+    this.isClosed = true;
     this.installs.close();
     this.serving.close();
     this.loader.close();
   }
 
-  private newReshaping(): Reshaping<R> {
-    const { applier, parts, serving } = this;
-    const letIn = (): void => parts.wakeToPropose(this);
-    return new Reshaping(this, {
-      ...{ applier, serving, letIn },
-      isClosed: () => this.closed,
-      reshape: () => parts.reshape(this),
-    });
+  /** Wakes the slot for the pump's next turn. */
+  wake(): void {
+    this.parts.pump.wake(this);
   }
 
-  private newEarlyApply(ledTerms: readonly number[]): EarlyApply {
-    const { parts, replicaId, raft, state, clock, applier, freezer } = this;
-    const { engine, exclusive, fatal } = parts;
-    const host = { replicaId, raft, engine, state, clock, applier, freezer, exclusive, fatal };
-    const more = {
-      keysOf: (group: Group) => keysOf(group, parts.machine),
-      stored: () => this.stored,
-      isClosed: () => this.closed,
-      writesCut: (count: LostWriteCount) => parts.writesCut(this, count),
-      rolledBack: () => parts.rolledBack(this),
-      wake: () => this.wake(),
-    };
-    return new EarlyApply({ ...host, ...more }, ledTerms);
+  wakeLast(): void {
+    this.parts.pump.wakeLast(this);
+  }
+
+  wakeToPropose(): void {
+    this.parts.pump.wakeToPropose(this);
+  }
+
+  mayApply(): boolean {
+    return this.parts.pump.mayApply(this);
+  }
+
+  /** Whether no further entry may be begun: the state is about to be replaced, or too much of it is dirty. */
+  mustWaitToApply(): boolean {
+    return this.installs.waiting || this.state.own.isChanging || this.disks.checkpointer.mustWait(this);
+  }
+
+  isTurnSpent(): boolean {
+    return isTurnSpent(this.env);
+  }
+
+  announceBusy(forMs: number): void {
+    this.peers.announceBusy(forMs);
+  }
+
+  hasNoRoomFor(group: Group): boolean {
+    return this.disks.pressure.refuses(this, group);
+  }
+
+  report(event: SlotEvent): void {
+    this.parts.onEvent(this, event);
+  }
+
+  fatal(why: unknown): void {
+    this.report({ kind: 'failed', why });
   }
 
   private now(): number {
-    return this.parts.env.monotonicMs();
+    return this.env.monotonicMs();
   }
 
-  /** Wakes the slot for the pump's next turn. */
-  wake(): void {
-    this.parts.wake(this);
+  /** Computes `tickDueMs` anew. Must be called whenever anything may have changed. */
+  private planTick(): void {
+    const { acks, requests, dueKeys } = this.serving;
+    const needsEveryTick = acks.waitingCount > 0 || dueKeys.isWatching;
+    this.tickDueMs = needsEveryTick ? 0 : Math.min(this.raft.nextTickMs, requests.nextDeadlineMs);
   }
 
   private membersOn(nodeId: number): MemberId[] {
@@ -349,22 +374,22 @@ export class Slot<R> {
 
   /** Frees the log that is in the engine, except for this slot's share of the tail. */
   private releaseLog(): void {
-    const upTo = this.tail.releasable(this.durableIndex, this.parts.snapshots.needed(this));
+    const upTo = this.tail.releasable(this.durableIndex, this.peers.snapshots.needed(this));
     if (upTo === 0 || this.reshaping.keepsLog) return;
     const { durableIndex } = this;
     invariant(upTo <= durableIndex, 'the log is freed beyond the checkpoint', { upTo, durableIndex });
     this.raft.compact(upTo);
-    this.parts.binlog.release(this.replicaId, upTo);
+    this.disks.binlog.release(this.replicaId, upTo);
   }
 
   /** Handles a Ready in the order of raft/ready.ts: messages now, then records, then what depends on them once they are saved. */
   private handle(ready: Ready, batch: SaveBatch): void {
-    if (ready.forgottenIndex > 0) return this.parts.fatal(forgotten(ready.forgottenIndex, this.status));
-    for (const message of ready.messages) this.parts.send(this, message);
+    if (ready.forgottenIndex > 0) return this.fatal(forgotten(ready.forgottenIndex, this.status));
+    for (const message of ready.messages) this.peers.send(this, message);
     const records = recordsOf(ready, this.replicaId);
     const last = ready.entries.at(-1);
     for (const entry of ready.entries) this.tail.appended(entry.index, entry.data.length);
-    if (this.ahead !== undefined) this.ahead.handle(ready, records, batch);
+    if (this.earlyApply !== undefined) this.earlyApply.handle(ready, records, batch);
     else pushAll(batch.records, records);
     const after = records.length > 0 ? batch.afterSave : batch.afterEarlier;
     if (last !== undefined || ready.messagesAfterSave.length > 0) after.push(() => this.afterSave(ready));
@@ -374,17 +399,17 @@ export class Slot<R> {
       else this.requests.readIndexRefused(read.context);
     }
     for (const load of ready.loads) void this.loadEntries(load);
-    for (const member of ready.snapshotsWanted) this.parts.snapshots.wanted(this, member);
+    for (const member of ready.snapshotsWanted) this.peers.snapshots.wanted(this, member);
     if (ready.status !== undefined) this.roleChanged(ready.status);
   }
 
   private afterSave(ready: Ready): void {
-    if (this.closed) return;
+    if (this.isClosed) return;
     const last = ready.entries.at(-1);
     if (last !== undefined) this.raft.saved(last.index, last.term);
-    for (const message of ready.messagesAfterSave) this.parts.send(this, message);
+    for (const message of ready.messagesAfterSave) this.peers.send(this, message);
     // The acknowledgement leaves at the end of this turn of the event loop.
-    if (this.isAcknowledging(ready)) this.parts.wakeLast(this);
+    if (this.isAcknowledging(ready)) this.wakeLast();
     else this.wake();
   }
 
@@ -400,54 +425,60 @@ export class Slot<R> {
     if (status.role === 'leader') {
       this.serving.lead(status);
       for (const member of membersOf(status.configuration))
-        if (this.parts.isDown(nodeOf(member))) this.raft.unreachable(member, this.now());
+        if (this.peers.isDown(nodeOf(member))) this.raft.unreachable(member, this.now());
     } else {
       this.serving.follow();
     }
     this.applier.forgetWritten();
-    this.parts.statusChanged(this);
+    this.report({ kind: 'statusChanged' });
   }
 
+  /** Reads old entries for a follower that lags. If that fails, Raft gets none and asks again. */
   private async loadEntries(load: EntryLoad): Promise<void> {
-    const entries = await entriesFor(this.parts, this.replicaId, load);
-    if (this.closed) return;
+    const entries = await this.disks.binlog.read(this.replicaId, load.from, load.bytesMax).catch((why) => {
+      this.env.log.warn('log entries could not be read for a follower', { why: String(why), ...load });
+      return [];
+    });
+    if (this.isClosed) return;
     this.raft.loaded(load.to, entries, this.now());
     this.wake();
   }
 
-  private entryApplied(entry: BinlogEntry, run: EntryRun<R> | undefined): void {
+  entryApplied(entry: BinlogEntry, run: EntryRun<R> | undefined): void {
     if (run !== undefined) this.clock.observe(run.entry.timeMs);
-    if (run !== undefined && this.isLeader) this.parts.figures.keysExpired += run.expired;
+    if (run !== undefined && this.isLeader) this.shared.figures.keysExpired += run.expired;
     this.serving.applied(entry, run);
   }
 
-  private entrySettled(entry: BinlogEntry): void {
+  entrySettled(entry: BinlogEntry): void {
     this.raft.applied(entry.index);
     if (entry.kind === 'command') this.clock.settled();
     this.freezer.settled(entry.index);
-    this.parts.entryApplied(this, entry);
+    this.report({ kind: 'entryApplied', entry });
     this.serving.dueKeys.entryApplied();
   }
 
   /** Whether reads may run: only between entries, so that none sees half of one, and on a follower only if all that is applied is committed. */
-  private mayRead(): boolean {
-    const { applier, ahead } = this;
-    if (applier.isMidEntry || ahead?.isGoingBack || this.reshaping.holdsReads) return false;
+  mayRead(): boolean {
+    const { applier, earlyApply } = this;
+    if (applier.isMidEntry || earlyApply?.isGoingBack || this.reshaping.holdsReads) return false;
     return !applier.isAhead || this.isLeader;
   }
 
-  private wants(term: number, index: number): boolean {
+  /** Whether a snapshot up to `index`, from the leader of `term`, is of use. */
+  wantsSnapshot(term: number, index: number): boolean {
+    if (this.isClosed || this.installs.isInstalling) return false;
     const { status } = this.raft;
-    return !this.closed && !this.installs.isInstalling && status.term === term && status.commitIndex < index;
+    return status.term === term && status.commitIndex < index;
   }
 
   /** Switches memory to the snapshot. The binlog's mark and the engine's pointer name it already. */
-  private switchTo({ stateId, meta, resident }: ReceivedSnapshot): void {
-    if (this.closed) return;
+  switchTo({ stateId, meta, resident }: ReceivedSnapshot): void {
+    if (this.isClosed) return;
     const { appliedIndex: index, appliedTerm: term, configuration } = meta;
     const { settledIndex } = this.applier;
     invariant(index > settledIndex, 'a snapshot would undo committed entries', { index, settledIndex });
-    this.ahead?.replaced({ index, term });
+    this.earlyApply?.replaced({ index, term });
     this.freezer.drop();
     this.state.replace(stateId, meta.keys, resident);
     this.clock.observe(meta.timeMs);
@@ -457,6 +488,6 @@ export class Slot<R> {
     this.tail.restart(index);
     this.raft.restored({ index, term, configuration });
     this.serving.replaced(index);
-    this.parts.snapshots.installed(this);
+    this.peers.snapshots.installed(this);
   }
 }

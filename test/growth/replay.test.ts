@@ -15,11 +15,11 @@ const REPLAY: Story<undefined> = {
   async tell(_, n) {
     let applied = 0;
     const host = {
-      mustWait: () => false,
+      mustWaitToApply: () => false,
       mayApply: () => true,
-      pace: { isTurnSpent: () => false, announceBusy: () => {} },
-      applied: () => void applied++,
-      settled: () => {},
+      isTurnSpent: () => false,
+      entryApplied: () => void applied++,
+      entrySettled: () => {},
     } as unknown as ApplierHost<string>;
     const start = { index: 0, term: 1 };
     const applier = new Applier(start, {} as SlotState, {} as StateMachine<string>, {} as Loader, host);

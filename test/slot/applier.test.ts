@@ -12,12 +12,12 @@ const entry = (index: number): BinlogEntry => ({ index, term: 1, kind: 'empty', 
 test('written entries of an async table are applied in their order, also when a batch is told of after the next one', () => {
   const applied: number[] = [];
   const host = {
-    mustWait: () => false,
-    aheadIsFull: () => false,
+    mustWaitToApply: () => false,
+    disks: { checkpointer: { aheadIsFull: false } },
     mayApply: () => true,
-    pace: { isTurnSpent: () => false, announceBusy: () => {} },
+    isTurnSpent: () => false,
     wake: () => {},
-    applied: ({ index }: BinlogEntry) => void applied.push(index),
+    entryApplied: ({ index }: BinlogEntry) => void applied.push(index),
   } as unknown as ApplierHost<string>;
   const applier = new Applier<string>(
     { index: 0, term: 1 },

@@ -14,6 +14,7 @@ import type { UnitStep } from '../../src/slot/model/steps.js';
 import { Pump } from '../../src/slot/pump.js';
 import type { Outcome, SlotRequest } from '../../src/slot/requests/request.js';
 import { Slot, type SlotSettings } from '../../src/slot/slot.js';
+import type { SlotChannels, SlotDisks } from '../../src/slot/slot-parts.js';
 import type { SlotSnapshots } from '../../src/slot/snapshot/install.js';
 import type { SnapshotSettings } from '../../src/slot/snapshot/sender.js';
 import { DuePace } from '../../src/slot/state/due-keys.js';
@@ -306,19 +307,40 @@ export class Group {
     });
     const slot: Slot<string> = new Slot<string>(id, descriptor, state, undefined, undefined, {
       env,
-      engine,
-      binlog,
       machine: tinyMachine,
       settings,
-      wake: (woken) => pump.wake(woken),
-      mayApply: (one) => pump.mayApply(one),
-      wakeLast: (woken) => pump.wakeLast(woken),
-      wakeToPropose: (woken) => pump.wakeToPropose(woken),
-      send: (_slot, message) => this.send(id, message, event),
-      statusChanged: () => {},
-      snapshots,
-      entryApplied: (_slot, { index }) => event(`applied ${index}`),
-      publish: (_slot, notices) => {
+      shared: {
+        slotCount: 1,
+        pool: new SharedPool(settings),
+        duePace: new DuePace(env),
+        figures: noPoolFigures(),
+      },
+      pump,
+      disks: { binlog, engine, ...gauged(checkpointer, gauges) },
+      peers: {
+        send: (_slot, message) => this.send(id, message, event),
+        isDown: () => false,
+        announceBusy: (forMs) => event(`busy for ${forMs}`),
+        featureLevel: () => FEATURE_LEVEL,
+        snapshots,
+      },
+      channels: this.channels(event),
+      onEvent: (_slot, one) => {
+        if (one.kind === 'entryApplied') event(`applied ${one.entry.index}`);
+        if (one.kind === 'writesLost')
+          event(`cut ${one.count.writes} ${one.count.keys} ${one.count.doubtfulWrites}`);
+        if (one.kind === 'rolledBack') event(`back to ${slot.appliedTo.index}`);
+        if (one.kind === 'failed') stop(one.why);
+      },
+    });
+    checkpointer.add(slot);
+    pump.add(slot);
+    return { id, slot, pump, binlog, checkpointer, engine, snapshots, events, fatal, gauges };
+  }
+
+  private channels(event: (what: string) => void): SlotChannels {
+    return {
+      publish: (_groupId, notices) => {
         for (const one of notices)
           event(
             'event' in one
@@ -326,33 +348,14 @@ export class Group {
               : `said ${one.channel} ${one.payload}`,
           );
       },
-      copiesAreOld: (news) => {
-        for (const { nodeId, names, writer } of news)
+      keysAreFollowed: () => this.keysAreFollowed,
+      invalidate: (stale) => {
+        for (const { nodeId, names, writer } of stale)
           event(`stale at ${nodeId}: ${names?.join(' ') ?? 'all'}${writer && `, by ${writer}`}`);
       },
-      keysAreFollowed: () => this.keysAreFollowed,
-      reshape: () => {},
-      applyHeld: () => gauges.applyHeld,
-      aheadIsFull: () => gauges.aheadIsFull,
-      exclusive: (work) => checkpointer.exclusive(work),
-      writesCut: (_slot, { writes, keys, doubtfulWrites }) =>
-        event(`cut ${writes} ${keys} ${doubtfulWrites}`),
-      rolledBack: () => event(`back to ${slot.appliedTo.index}`),
-      slotCount: () => 1,
-      isDown: () => false,
-      announceBusy: (forMs) => event(`busy for ${forMs}`),
-      featureLevel: () => FEATURE_LEVEL,
-      tellBlocked: () => true,
-      tellAllBlocked: () => {},
-      duePace: new DuePace(env),
-      diskLow: () => gauges.diskLow,
-      figures: noPoolFigures(),
-      pool: new SharedPool(settings),
-      fatal: stop,
-    });
-    checkpointer.add(slot);
-    pump.add(slot);
-    return { id, slot, pump, binlog, checkpointer, engine, snapshots, events, fatal, gauges };
+      wakeClient: () => true,
+      wakeAllClients: () => {},
+    };
   }
 
   private sendSnapshot(from: number, to: number, lane: Lane, bytes: Buffer): boolean {
@@ -372,6 +375,23 @@ export class Group {
       if (!this.cut.has(`${from}>${message.to}`)) this.members[message.to - 1]!.slot.receive(message);
     });
   }
+}
+
+/** Checkpointer and disks that are as full as the gauges say. */
+function gauged(
+  checkpointer: Checkpointer,
+  gauges: Member['gauges'],
+): Pick<SlotDisks<unknown>, 'checkpointer' | 'pressure'> {
+  return {
+    checkpointer: {
+      mustWait: () => gauges.applyHeld,
+      get aheadIsFull() {
+        return gauges.aheadIsFull;
+      },
+      exclusive: (work) => checkpointer.exclusive(work),
+    },
+    pressure: { refuses: () => gauges.diskLow },
+  };
 }
 
 function words(outcome: Outcome<string>): string {

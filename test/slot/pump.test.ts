@@ -30,7 +30,8 @@ class Stand {
       wantsToPropose: true,
       proposeWaiting: () => void this.events.push(`${name} proposes`),
       tick: () => {},
-      quiescence: { dueMs: 0, isResting: false },
+      tickDueMs: 0,
+      isResting: false,
       collect: (batch: SaveBatch) => {
         const now = at++;
         const record = { kind: 'hardState', replicaId: 1, term: now, votedFor: 0, commit: 0 } as const;
@@ -133,11 +134,9 @@ test('slots that rest are not looked at every tick, and the clock of a woken one
     proposeWaiting: () => {},
     collect: () => {},
     tick: () => void looks++,
-    quiescence: {
-      dueMs: 0,
-      get isResting() {
-        return resting;
-      },
+    tickDueMs: 0,
+    get isResting() {
+      return resting;
     },
   } as unknown as Slot<string>;
   stand.pump.add(slot);
@@ -197,7 +196,8 @@ test('slots that apply for long take turns of the event loop, in their order, an
     const slot = {
       wantsToPropose: false,
       proposeWaiting: () => {},
-      quiescence: { dueMs: 0, isResting: false },
+      tickDueMs: 0,
+      isResting: false,
       collect: () => {
         if (left === 0 || !pump.mayApply(slot)) return;
         turns.at(-1)!.push(name);

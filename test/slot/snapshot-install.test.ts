@@ -24,12 +24,12 @@ class Stand {
   readonly records: BinlogRecord[] = [];
   readonly afterSave: (() => void)[] = [];
   wanted = true;
-  midEntry = false;
+  readonly applier = { isMidEntry: false };
   readonly installs = new Installs(this.engine, {
     replicaId: REPLICA,
-    wants: () => this.wanted,
-    isMidEntry: () => this.midEntry,
-    leftBehind: () => [3, 4],
+    wantsSnapshot: () => this.wanted,
+    applier: this.applier,
+    state: { leftBehind: [3, 4] },
     switchTo: () => void this.events.push('switched'),
     wake: () => void this.events.push('woken'),
     fatal: (why) => assert.fail(String(why)),
@@ -83,12 +83,12 @@ test('the mark, saved; then the pointer, on disk; then memory', async () => {
 
 test('not in the middle of an entry; and not when it is no longer wanted', async () => {
   const stand = new Stand();
-  stand.midEntry = true;
+  stand.applier.isMidEntry = true;
   const done = stand.installs.put(SNAPSHOT);
   stand.turn();
   assert.deepEqual([stand.records.length, stand.installs.waiting], [0, true]);
   stand.wanted = false;
-  stand.midEntry = false;
+  stand.applier.isMidEntry = false;
   stand.turn();
   assert.equal(await done, 'unwanted');
   assert.deepEqual([stand.records.length, stand.installs.waiting], [0, false]);

@@ -9,7 +9,7 @@
  * A node holds one replica of a group: while one exists, even a damaged one, no other member of the group is created. A member that was removed
  * is never created again: neither group ids nor member ids are reused.
  */
-import { invariant } from '../../assert.js';
+import { invariant, unreachable } from '../../assert.js';
 import type { DamagedMember } from '../../cluster/topology.js';
 import type { MemberId, Message } from '../../raft/message.js';
 import type { Reply } from '../../resp/reply.js';
@@ -23,8 +23,10 @@ import {
 } from '../../slot/model/descriptor.js';
 import type { AckQuestion } from '../../slot/requests/acks.js';
 import type { SlotRequest } from '../../slot/requests/request.js';
+import type { SlotEvent } from '../../slot/slot-parts.js';
 import { DuePace } from '../../slot/state/due-keys.js';
 import { noPoolFigures } from '../../slot/state/pool-figures.js';
+import type { SharedPool } from '../../slot/state/shared-pool.js';
 import type { RecoveredReplica } from '../../storage/binlog/binlog.js';
 import { isDamage } from '../../storage/damage.js';
 import { AMPLE, RESERVED } from '../../storage/disk-gauge.js';
@@ -38,7 +40,7 @@ import { type DamagedReplica, DamagedReplicas } from './damaged-replicas.js';
 import { DiskPressure } from './disk-pressure.js';
 import { CutFigures } from './lost-write-figures.js';
 import { descriptorOf, isDesiredNewMember, isFromCandidate, isFromLeader } from './new-members.js';
-import { openReplica } from './open-replica.js';
+import { openReplica, type ReplicaHost, type SlotServices, slotServices } from './open-replica.js';
 import type { ReplicasParts } from './parts.js';
 import { RemovalProofs } from './removal-proof.js';
 import { RestlessSlots } from './restless-slots.js';
@@ -52,7 +54,7 @@ export interface UnitDriver {
   isOpen(groupId: number, request: SlotRequest<Reply>, unit: string, expectedTerm: number): void;
 }
 
-export class Replicas implements LocalSlots {
+export class Replicas implements LocalSlots, ReplicaHost {
   /** Set by the node before it takes requests: units need the replicas, too. */
   units!: UnitDriver;
   /** Closed replicas. Each stays until its group has shown that it goes on without it. */
@@ -77,6 +79,8 @@ export class Replicas implements LocalSlots {
   /** Writes of async tables that were lost here. */
   readonly cuts: CutFigures;
   readonly reshapes: Reshapes;
+  readonly pool: SharedPool;
+  private readonly services: SlotServices;
 
   constructor(private readonly parts: ReplicasParts) {
     this.lastReplicaId = parts.binlog.lastReplicaId;
@@ -86,6 +90,8 @@ export class Replicas implements LocalSlots {
     this.unidentified = new UnidentifiedReplicas(parts.binlog, this.past);
     this.damaged = new DamagedReplicas(parts, this.past);
     this.reshapes = new Reshapes(parts, this);
+    this.pool = parts.pool;
+    this.services = slotServices(parts, this);
     this.wakeQueue = new WakeQueue(parts.env, (slot) => this.byReplica.get(slot.replicaId) === slot);
     parts.pump.onRest = (slot) => {
       for (const one of this.restless) one.keep(slot);
@@ -160,6 +166,25 @@ export class Replicas implements LocalSlots {
     for (const replicaId of this.unidentified.ids) await this.parts.checkpointer.abandon(replicaId);
     this.damaged.requireHope(view, nodeId, this.byGroup.size);
     this.reshapes.start();
+  }
+
+  onEvent(slot: NodeSlot, event: SlotEvent): void {
+    switch (event.kind) {
+      case 'statusChanged':
+        return this.parts.statusChanged(slot);
+      case 'entryApplied':
+        return this.parts.entryApplied(slot, event.entry);
+      case 'handoverDue':
+        return this.reshapes.reshape(slot);
+      case 'writesLost':
+        return this.cuts.writesCut(slot, event.count);
+      case 'rolledBack':
+        return this.cuts.rolledBack(slot);
+      case 'failed':
+        return isDamage(event.why) ? this.shut(slot, event.why.message) : this.parts.fatal(event.why);
+      default:
+        unreachable(event);
+    }
   }
 
   /** Closes a replica whose data turned out to be damaged while it ran. It sends nothing more. */
@@ -365,7 +390,7 @@ export class Replicas implements LocalSlots {
     stored: StoredState | undefined,
     recovered: RecoveredReplica | undefined,
   ): Promise<void> {
-    const slot = await openReplica(this.parts, { replicaId, descriptor, stored, recovered }, this);
+    const slot = await openReplica(this.parts, { replicaId, descriptor, stored, recovered }, this.services);
     this.byGroup.set(descriptor.groupId, slot);
     this.byReplica.set(replicaId, slot);
     this.parts.checkpointer.add(slot);

@@ -4,7 +4,7 @@
  *
  * Entries come from three places. Raft hands out what is committed. On the leader of an async group those of its term come
  * earlier, once they are written here: applied *ahead*, they are settled when Raft hands them out as well. And after the state
- * went back to a checkpoint (rollback.ts), what is committed behind it comes from the binlog once more.
+ * went back to a checkpoint (early-apply.ts), what is committed behind it comes from the binlog once more.
  *
  * Invariants: `index` grows by one, but for a jump or a step back that replaces the whole state; settled <= committed, in order, and
  * reported once each; an entry that was begun is finished, or the state is dropped.
@@ -13,38 +13,44 @@
 import { invariant } from '../../assert.js';
 import { FEATURE_LEVEL } from '../../cluster/features.js';
 import { Queue } from '../../queue.js';
-import type { BinlogEntry } from '../../storage/binlog/binlog.js';
+import type { Binlog, BinlogEntry } from '../../storage/binlog/binlog.js';
 import type { Pace } from '../model/heavy.js';
 import type { StateMachine } from '../model/machine.js';
 import type { Loader } from '../state/loader.js';
 import type { SlotState } from '../state/state.js';
 import { EntryRun, type RunHost } from './apply.js';
 
-export interface ApplierHost<R> {
+/** The slot (slot.ts) as its applier sees it. */
+export interface ApplierHost<R> extends Pace {
+  readonly replicaId: number;
+  readonly disks: {
+    readonly binlog: Pick<Binlog, 'read'>;
+    /** `aheadIsFull`: as much as allowed is applied that no checkpoint may write yet. */
+    readonly checkpointer: { readonly aheadIsFull: boolean };
+  };
+  readonly serving: ApplyListener<R>;
   /** True when no further entry may be begun. */
-  mustWait(): boolean;
-  /** True when as much as allowed is applied that no checkpoint may write yet. */
-  aheadIsFull(): boolean;
+  mustWaitToApply(): boolean;
   /** Called before it works on an entry. False: not in this turn of the event loop; a later turn is arranged. */
   mayApply(): boolean;
-  /** Decides when to yield the event loop. The rest then goes on in the next turn. */
-  readonly pace: Pace;
+  /** Called when the entry is applied. `run` is set for commands. */
+  entryApplied(entry: BinlogEntry, run: EntryRun<R> | undefined): void;
+  /** Called when the entry is both committed and applied. */
+  entrySettled(entry: BinlogEntry): void;
+  wake(): void;
   /** Continues in the next turn, behind the other slots. */
   wakeLast(): void;
+  fatal(why: unknown): void;
+}
+
+/** The clients' side of an entry that is being applied (serving.ts). */
+export interface ApplyListener<R> {
   /** What to do around the entry's commands on this replica. `isCommitted` is false when the entry is applied early. */
   around(entry: BinlogEntry, isCommitted: boolean): RunHost<R> | undefined;
   /** Whether any client listens to events of the keys that the entry changes. */
   isFollowed(entry: BinlogEntry): boolean;
   /** Called when a part of an entry is applied. */
-  moved(): void;
-  /** Called when the entry is applied. `run` is set for commands. */
-  applied(entry: BinlogEntry, run: EntryRun<R> | undefined): void;
-  /** Called when the entry is both committed and applied. */
-  settled(entry: BinlogEntry): void;
-  /** Reads entries of the log from `from` on. */
-  read(from: number, bytesMax: number): Promise<readonly BinlogEntry[]>;
-  wake(): void;
-  fatal(why: unknown): void;
+  partApplied(): void;
 }
 
 /** Bytes of the log that are read at a time when a rolled back state catches up. */
@@ -136,7 +142,7 @@ export class Applier<R> {
       if (entry === undefined || (isFirst && !this.host.mayApply())) return;
       if (entry.kind === 'command' && !this.runCommands(entry)) return;
       this.finish(entry);
-      if (!this.isIdle && this.host.pace.isTurnSpent()) return this.host.wakeLast();
+      if (!this.isIdle && this.host.isTurnSpent()) return this.host.wakeLast();
     }
   }
 
@@ -178,18 +184,18 @@ export class Applier<R> {
     invariant(entry.index === settledIndex + 1, 'committed out of order', { settledIndex, got: entry.index });
     this.settledIndex = entry.index;
     this.settledTerm = entry.term;
-    this.host.settled(entry);
+    this.host.entrySettled(entry);
   }
 
   private next(): BinlogEntry | undefined {
     if (this.isCatchingUp) return this.nextReplayed();
     const isIdle = this.committed.length === 0 && this.written.length === 0;
-    return isIdle || this.host.mustWait() ? undefined : (this.committed.first ?? this.nextWritten());
+    return isIdle || this.host.mustWaitToApply() ? undefined : (this.committed.first ?? this.nextWritten());
   }
 
   private nextWritten(): BinlogEntry | undefined {
     const entry = this.written.first;
-    return entry?.index === this.index + 1 && !this.host.aheadIsFull() ? entry : undefined;
+    return entry?.index === this.index + 1 && !this.host.disks.checkpointer.aheadIsFull ? entry : undefined;
   }
 
   /** Next entry to apply again. Bounds on dirty data don't hold it up: the data was dirty before, and no checkpoint can be written until it is done. */
@@ -202,7 +208,7 @@ export class Applier<R> {
   }
 
   private async readSettled(from: number): Promise<void> {
-    const entries = await this.host.read(from, REPLAY_BYTES);
+    const entries = await this.host.disks.binlog.read(this.host.replicaId, from, REPLAY_BYTES);
     this.loading = false;
     // The state may have been replaced again meanwhile.
     if (this.index + 1 === from && this.isCatchingUp) {
@@ -219,7 +225,7 @@ export class Applier<R> {
     if (run.entry.rules > FEATURE_LEVEL) return this.refuseToGuess(entry.index, run.entry.rules);
     const needs = run.go();
     if (needs === undefined) return true;
-    this.host.moved();
+    this.host.serving.partApplied();
     if (needs.length === 0) {
       this.host.wakeLast();
       return false;
@@ -244,8 +250,16 @@ export class Applier<R> {
   private begin(entry: BinlogEntry): EntryRun<R> {
     const { host, state, machine } = this;
     const isCommitted = entry.index <= this.settledIndex || this.committed.length > 0;
-    const around = host.around(entry, isCommitted);
-    return new EntryRun(state, machine, entry.data, entry.index, host.pace, around, host.isFollowed(entry));
+    const around = host.serving.around(entry, isCommitted);
+    return new EntryRun(
+      state,
+      machine,
+      entry.data,
+      entry.index,
+      host,
+      around,
+      host.serving.isFollowed(entry),
+    );
   }
 
   private finish(entry: BinlogEntry): void {
@@ -262,6 +276,6 @@ export class Applier<R> {
     // The entry may have come from another queue than the first of these.
     while ((this.written.first?.index ?? Number.POSITIVE_INFINITY) <= index) this.written.shift();
     this.settle();
-    this.host.applied(entry, run);
+    this.host.entryApplied(entry, run);
   }
 }

@@ -13,20 +13,29 @@ import type { Ready } from '../../raft/ready.js';
 import type { BinlogEntry, BinlogRecord } from '../../storage/binlog/binlog.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import type { Applier, LogPlace } from '../apply/applier.js';
+import type { Checkpointer } from '../checkpoint/checkpoint.js';
 import type { Freezer } from '../checkpoint/freezer.js';
 import type { StoredState } from '../checkpoint/states.js';
-import type { Group } from '../model/group.js';
+import { keysOf } from '../model/group.js';
+import type { StateMachine } from '../model/machine.js';
 import type { SlotClock } from '../model/stamp.js';
-import type { Resident } from '../state/resident.js';
+import { loadResident, noResident, type Resident } from '../state/resident.js';
 import type { SlotState } from '../state/state.js';
 import { type LostWriteCount, LostWrites } from './lost-writes.js';
-import { Rollback } from './rollback.js';
 import type { SaveBatch } from './save-batch.js';
 
-export interface AheadHost {
+export type AsyncEvent =
+  /** Writes are lost that this replica had taken as a leader, answered or not. */
+  | { readonly kind: 'writesLost'; readonly count: LostWriteCount }
+  /** The state is that of the last checkpoint again. */
+  | { readonly kind: 'rolledBack' };
+
+/** The slot (slot.ts) as this file sees it. */
+export interface EarlyApplyHost {
   readonly replicaId: number;
+  readonly machine: Pick<StateMachine<unknown>, 'keys'>;
+  readonly disks: { readonly engine: Engine; readonly checkpointer: Pick<Checkpointer, 'exclusive'> };
   readonly raft: Raft;
-  readonly engine: Engine;
   readonly state: SlotState;
   readonly clock: SlotClock;
   readonly applier: Pick<
@@ -34,43 +43,29 @@ export interface AheadHost {
     'reached' | 'settledIndex' | 'settledTerm' | 'addWritten' | 'dropRun' | 'goBackTo'
   >;
   readonly freezer: Freezer;
-  keysOf(group: Group): readonly Buffer[];
-  stored(): StoredState | undefined;
-  isClosed(): boolean;
-  exclusive(work: () => Promise<void>): Promise<void>;
-  writesCut(count: LostWriteCount): void;
-  rolledBack(): void;
+  /** The state of the newest checkpoint; undefined when there was none, and the state begins empty. */
+  readonly stored: StoredState | undefined;
+  readonly isClosed: boolean;
+  report(event: AsyncEvent): void;
   wake(): void;
   fatal(why: unknown): void;
 }
 
 export class EarlyApply {
-  private readonly rollback: Rollback;
+  /** True during a rollback: nothing reads the state in memory, applies to it or freezes it. */
+  isGoingBack = false;
   private readonly cuts: LostWrites;
 
   constructor(
-    private readonly host: AheadHost,
+    private readonly host: EarlyApplyHost,
     /** Terms in which this replica led, as far as they still matter. */
     ledTerms: readonly number[],
   ) {
     this.cuts = new LostWrites(
       ledTerms,
-      (group) => host.keysOf(group),
-      (count) => host.writesCut(count),
+      (group) => keysOf(group, host.machine),
+      (count) => host.report({ kind: 'writesLost', count }),
     );
-    this.rollback = new Rollback(host.engine, {
-      stored: () => host.stored(),
-      isClosed: () => host.isClosed(),
-      exclusive: (work) => host.exclusive(work),
-      goBackTo: (stored, resident) => this.goBackTo(stored, resident),
-      wake: () => host.wake(),
-      fatal: (why) => host.fatal(why),
-    });
-  }
-
-  /** True while the state in memory must not be used. */
-  get isGoingBack(): boolean {
-    return this.rollback.underWay;
   }
 
   /**
@@ -102,7 +97,7 @@ export class EarlyApply {
     const { index, term } = applier.reached;
     if (this.isGoingBack || index <= applier.settledIndex || raft.holds(index, term)) return;
     applier.dropRun();
-    this.rollback.begin();
+    this.beginRollback();
   }
 
   /** Called after applying: more entries may be settled. */
@@ -114,16 +109,35 @@ export class EarlyApply {
   /** A snapshot is about to replace log and state. */
   replaced(place: LogPlace): void {
     this.cuts.replaced(place, this.host.raft);
-    this.rollback.over();
+    this.isGoingBack = false;
   }
 
   /** Entries in the file may be applied and answered, as long as this replica leads their term. */
   private written(entries: readonly BinlogEntry[]): void {
     const { raft, applier } = this.host;
     const { role, term } = raft.status;
-    if (this.host.isClosed() || role !== 'leader' || entries[0]!.term !== term) return;
+    if (this.host.isClosed || role !== 'leader' || entries[0]!.term !== term) return;
     applier.addWritten(entries);
     this.host.wake();
+  }
+
+  /** A rollback runs between two rounds of checkpoints, because the state in memory is replaced by the engine's. */
+  private beginRollback(): void {
+    this.isGoingBack = true;
+    this.host.disks.checkpointer.exclusive(() => this.rollBack()).catch((why) => this.host.fatal(why));
+  }
+
+  /** Goes on from the last checkpoint, which holds committed entries only, as after a restart. A snapshot may have made that needless. */
+  private async rollBack(): Promise<void> {
+    const { host } = this;
+    if (!this.isGoingBack || host.isClosed) return;
+    const { stored } = host;
+    const resident =
+      stored === undefined ? noResident() : await loadResident(host.disks.engine, stored.stateId);
+    if (host.isClosed) return;
+    this.goBackTo(stored, resident);
+    this.isGoingBack = false;
+    host.wake();
   }
 
   private goBackTo(stored: StoredState | undefined, resident: Resident): void {
@@ -136,6 +150,6 @@ export class EarlyApply {
     state.replace(stored?.stateId ?? state.freshId(), meta?.keys ?? 0, resident);
     clock.wentBack(meta?.timeMs ?? 0);
     applier.goBackTo({ index, term: meta?.appliedTerm ?? 0 });
-    this.host.rolledBack();
+    this.host.report({ kind: 'rolledBack' });
   }
 }

@@ -18,11 +18,11 @@ interface Frozen {
   configuration: Configuration | undefined;
 }
 
+/** The slot (slot.ts) as its freezer sees it. */
 export interface FreezerHost {
-  /** The configuration after the settled entries. */
-  configuration(): Configuration;
-  /** Called when the state was frozen: there is room for more dirty data. */
-  frozen(): void;
+  /** The configuration is that after the settled entries. */
+  readonly status: { readonly configuration: Configuration };
+  wake(): void;
 }
 
 export class Freezer {
@@ -47,7 +47,7 @@ export class Freezer {
   }
 
   settled(index: number): void {
-    if (this.frozen?.meta.appliedIndex === index) this.frozen.configuration = this.host.configuration();
+    if (this.frozen?.meta.appliedIndex === index) this.frozen.configuration = this.host.status.configuration;
   }
 
   /** Called when the frozen state is in the engine, or was dropped because another state replaces it. */
@@ -75,11 +75,12 @@ export class Freezer {
       keys: state.keys,
     };
     const isCommitted = applier.index === applier.settledIndex;
-    this.host.frozen();
+    // Applying may have waited for this: there is room for more dirty data now.
+    this.host.wake();
     return {
       state: state.freeze(),
       meta,
-      configuration: isCommitted ? this.host.configuration() : undefined,
+      configuration: isCommitted ? this.host.status.configuration : undefined,
     };
   }
 }

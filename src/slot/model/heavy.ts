@@ -32,11 +32,11 @@ export const countArguments: Weigh = (argv) => argv.length;
 
 /** Announces a run that reads this many entries without a break, and resolves when the announcement has been sent. */
 export async function announceReading(
-  { env, announceBusy }: Pick<Pace, 'announceBusy'> & { readonly env: Pick<Env, 'defer'> },
+  host: Pick<Pace, 'announceBusy'> & { readonly env: Pick<Env, 'defer'> },
   entries: number,
 ): Promise<void> {
-  announceBusy(Math.min(entries * ENTRY_MS, BUSY_MS_MAX));
-  for (let turn = 0; turn < TURNS_TO_SAY; turn++) await nextTurn(env);
+  host.announceBusy(Math.min(entries * ENTRY_MS, BUSY_MS_MAX));
+  for (let turn = 0; turn < TURNS_TO_SAY; turn++) await nextTurn(host.env);
 }
 
 /** Delays a heavy group until its announcement has been sent. */

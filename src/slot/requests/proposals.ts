@@ -5,23 +5,14 @@
  * Invariants: a write is refused, or put back, or stands in exactly one entry; slot time is stamped when the entry is made.
  * Left out: when the leader may propose (slot.ts), and what becomes of the entries (requests.ts).
  */
-import type { Env } from '../../env.js';
 import type { Raft } from '../../raft/raft.js';
 import { argumentsOf, bytesOfGroup, ENTRY_HEAD_BYTES_MAX, encodeEntry } from '../model/entry.js';
-import { stepGroup } from '../model/group.js';
-import type { SlotClock } from '../model/stamp.js';
+import { type Group, stepGroup } from '../model/group.js';
 import type { Step } from '../model/steps.js';
+import type { ClockEntries } from '../state/due-keys.js';
 import type { TakenWrite } from './request.js';
 import type { Requests } from './requests.js';
-
-export interface ProposalBounds {
-  /** The feature level that all replicas understand; written into each entry. */
-  readonly featureLevel: () => number;
-  /** An entry takes no further command once it is this large. */
-  readonly entryBytesTarget: number;
-  /** Raft refuses a larger entry. */
-  readonly raft: { readonly proposalBytesMax: number };
-}
+import type { ServedSlot } from './served-slot.js';
 
 /**
  * An entry takes no further command once it has this many arguments. Its commands are answered when all of it is applied, and that time
@@ -29,7 +20,7 @@ export interface ProposalBounds {
  */
 const ENTRY_ARGUMENTS_TARGET = 4096;
 
-export class Proposals<R> {
+export class Proposals<R> implements ClockEntries {
   private clockWanted = false;
   /** Index of the newest entry without commands; Infinity: one is wanted and not proposed yet. */
   private sweepIndex = 0;
@@ -37,11 +28,8 @@ export class Proposals<R> {
   private newestIndex = 0;
 
   constructor(
-    private readonly env: Env,
-    private readonly raft: Pick<Raft, 'propose'>,
+    private readonly slot: ServedSlot<R>,
     private readonly requests: Requests<R>,
-    private readonly clock: SlotClock,
-    private readonly bounds: ProposalBounds,
   ) {}
 
   get wanted(): boolean {
@@ -84,7 +72,7 @@ export class Proposals<R> {
   }
 
   private takeBatch(): TakenWrite<R>[] {
-    const { entryBytesTarget, raft } = this.bounds;
+    const { entryBytesTarget, raft } = this.slot.settings;
     let bytes = ENTRY_HEAD_BYTES_MAX;
     let argumentCount = 0;
     return this.requests.takeWaiting(({ group }) => {
@@ -100,17 +88,12 @@ export class Proposals<R> {
 
   /** False when Raft refuses: this replica doesn't lead, is handing over, or its uncommitted log is full. The writes stay in the queue. */
   private propose(taken: readonly TakenWrite<R>[]): boolean {
-    const { random } = this.env;
-    const timeMs = this.clock.stamp();
+    const timeMs = this.slot.clock.stamp();
     const writes = this.withoutLate(taken, timeMs);
-    const data = encodeEntry({
-      rules: this.bounds.featureLevel(),
+    const result = this.append(
       timeMs,
-      seedHigh: random.u32(),
-      seedLow: random.u32(),
-      groups: writes.map((write) => write.request.group),
-    });
-    const result = this.raft.propose(data, this.env.monotonicMs());
+      writes.map((write) => write.request.group),
+    );
     if (result.kind === 'accepted') {
       this.clockWanted = false;
       this.newestIndex = result.index;
@@ -128,17 +111,22 @@ export class Proposals<R> {
 
   /** Proposes an entry that holds only this step, for which no request waits. False: Raft refuses it now. */
   proposeOwn(step: Step): boolean {
-    const { random } = this.env;
-    const data = encodeEntry({
-      rules: this.bounds.featureLevel(),
-      timeMs: this.clock.stamp(),
-      seedHigh: random.u32(),
-      seedLow: random.u32(),
-      groups: [stepGroup(step)],
-    });
-    const result = this.raft.propose(data, this.env.monotonicMs());
+    const result = this.append(this.slot.clock.stamp(), [stepGroup(step)]);
     if (result.kind === 'accepted') this.newestIndex = result.index;
     return result.kind === 'accepted';
+  }
+
+  private append(timeMs: number, groups: readonly Group[]): ReturnType<Raft['propose']> {
+    const { env, peers, raft } = this.slot;
+    const rules = peers.featureLevel();
+    const data = encodeEntry({
+      rules,
+      timeMs,
+      seedHigh: env.random.u32(),
+      seedLow: env.random.u32(),
+      groups,
+    });
+    return raft.propose(data, env.monotonicMs());
   }
 
   /** Refuses the transactions of which a watched key or field has expired by `timeMs`, and returns the other writes. */

@@ -36,15 +36,14 @@ export interface SlotSnapshots<S> {
   installed(slot: S): void;
 }
 
-/** The parts of a slot that an installation uses. */
+/** The slot (slot.ts) as an installation sees it. */
 export interface InstallHost {
   readonly replicaId: number;
+  readonly applier: { readonly isMidEntry: boolean };
+  /** `leftBehind`: the states that are garbage after the installation. */
+  readonly state: { readonly leftBehind: readonly number[] };
   /** Whether the snapshot is still useful: the term is that leader's, and it has more than is committed here. */
-  wants(snapshot: ReceivedSnapshot): boolean;
-  /** True while an entry is partly applied. */
-  isMidEntry(): boolean;
-  /** States that are garbage after the installation. */
-  leftBehind(): readonly number[];
+  wantsSnapshot(term: number, index: number): boolean;
   switchTo(snapshot: ReceivedSnapshot): void;
   wake(): void;
   fatal(why: unknown): void;
@@ -125,8 +124,9 @@ class Install {
 
   turn(records: BinlogRecord[], afterSave: (() => void)[]): void {
     if (this.marked || this.ended) return;
-    if (!this.host.wants(this.snapshot)) return this.end('unwanted');
-    if (this.host.isMidEntry()) return;
+    if (!this.host.wantsSnapshot(this.snapshot.term, this.snapshot.meta.appliedIndex))
+      return this.end('unwanted');
+    if (this.host.applier.isMidEntry) return;
     this.marked = true;
     const { stateId, meta } = this.snapshot;
     const { appliedIndex: index, appliedTerm: term } = meta;
@@ -144,7 +144,7 @@ class Install {
     if (this.ended) return;
     this.isSwitching = true;
     const { replicaId } = this.host;
-    const batch = rootSwitchWrites(replicaId, this.snapshot.stateId, this.host.leftBehind());
+    const batch = rootSwitchWrites(replicaId, this.snapshot.stateId, this.host.state.leftBehind);
     await this.engine.write(batch, { sync: true });
     this.host.switchTo(this.snapshot);
     this.end('installed');

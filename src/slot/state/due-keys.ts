@@ -43,7 +43,7 @@ export class DuePace {
 
 export interface DueKeysHost {
   readonly isLeader: boolean;
-  readonly appliedTo: { readonly index: number };
+  readonly applier: { readonly index: number };
   wake(): void;
 }
 
@@ -91,7 +91,7 @@ export class DueKeys {
     if (!this.isWatching || !this.pace.isOn) return;
     this.expiry.tidy(this.state.judgeDue);
     if (this.expiry.nextMs > this.clock.nowMs()) return;
-    if (this.isBehind ? this.takeTurn() : this.entries.isIdleAt(this.host.appliedTo.index)) this.wantClock();
+    if (this.isBehind ? this.takeTurn() : this.entries.isIdleAt(this.host.applier.index)) this.wantClock();
   }
 
   private takeTurn(): boolean {
@@ -101,7 +101,7 @@ export class DueKeys {
   }
 
   entryApplied(): void {
-    if (this.hasTurn && this.entries.isSweptAt(this.host.appliedTo.index)) {
+    if (this.hasTurn && this.entries.isSweptAt(this.host.applier.index)) {
       this.hasTurn = false;
       this.pace.turnEnded();
     }

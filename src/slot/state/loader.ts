@@ -29,13 +29,13 @@ const LOADED_AT_ONCE = 256;
 /** Records and pages that are dropped before the event loop gets its turn. */
 const EVICTED_MAX = 2000;
 
-export interface LoaderParts {
+/** The slot (slot.ts) as its loader sees it. */
+export interface LoaderHost {
   readonly env: Env;
-  readonly engine: Engine;
-  readonly figures: PoolFigures;
-  readonly pool: SharedPool;
-  readonly announceBusy: (forMs: number) => void;
-  readonly fatal: (why: unknown) => void;
+  readonly disks: { readonly engine: Engine };
+  readonly shared: { readonly figures: PoolFigures; readonly pool: SharedPool };
+  announceBusy(forMs: number): void;
+  fatal(why: unknown): void;
 }
 
 export class Loader {
@@ -55,10 +55,10 @@ export class Loader {
   private readonly member: PoolMember;
 
   constructor(
-    private readonly parts: LoaderParts,
+    private readonly host: LoaderHost,
     private readonly state: SlotState,
   ) {
-    this.member = parts.pool.join(() => parts.env.defer(() => this.trim()));
+    this.member = host.shared.pool.join(() => host.env.defer(() => this.trim()));
   }
 
   /** Gives back the slot's share of the pool. */
@@ -69,14 +69,14 @@ export class Loader {
   /** Resolves when `waiting` may run again; never rejects: an engine that can't be read stops the process. */
   async load(needs: readonly PageNeed[], ranges: RangeCache, waiting: object): Promise<void> {
     this.pins.add(waiting, needs);
-    this.parts.figures.faults++;
+    this.host.shared.figures.faults++;
     // Before the load, not after: the waiting run needs what it brings.
     this.trim();
     try {
       await this.loadAll(needs, ranges, waiting);
     } catch (why) {
       // What is missing is asked for again by the next run.
-      if (!(why instanceof EngineReopened)) this.parts.fatal(why);
+      if (!(why instanceof EngineReopened)) this.host.fatal(why);
     }
   }
 
@@ -101,7 +101,7 @@ export class Loader {
 
   /** Called when the run has ended: what it loaded may be evicted, and what exceeds the bound is. */
   ended(waiting: object): void {
-    const { figures } = this.parts;
+    const { figures } = this.host.shared;
     figures.rerunsMost = Math.max(figures.rerunsMost, this.pins.loadsOf(waiting));
     this.pins.ended(waiting);
     if (this.largeRun === waiting) {
@@ -127,7 +127,7 @@ export class Loader {
 
   private evict(roomBytes: number): void {
     const { state, pins } = this;
-    const { figures, env } = this.parts;
+    const { figures } = this.host.shared;
     const bytes = state.dirtyBytes + Math.floor(roomBytes * KEPT_SHARE);
     const { records, pages, isCut } = state.evict(bytes, pins, EVICTED_MAX);
     figures.recordsEvicted += records;
@@ -138,7 +138,7 @@ export class Loader {
     if (!isCut) return;
     this.looksAgainAtBytes = 0;
     this.shrinking = true;
-    env.defer(() => {
+    this.host.env.defer(() => {
       this.shrinking = false;
       this.trim();
     });
@@ -146,7 +146,8 @@ export class Loader {
 
   private async loadAll(needs: readonly PageNeed[], ranges: RangeCache, waiting: object): Promise<void> {
     const { state } = this;
-    const { figures, engine } = this.parts;
+    const { figures } = this.host.shared;
+    const { engine } = this.host.disks;
     const keys = needs.flatMap((need) => (need.kind === 'record' ? [need.key] : []));
     const pages = needs.flatMap((need) => (need.kind === 'page' ? [need] : []));
     await this.once(keys, nameOf, (some) => {
@@ -161,7 +162,7 @@ export class Loader {
       if (need.kind === 'expiries') await state.loadExpiries();
       if (need.kind === 'range') await loadRange(engine, state, need.walk, ranges);
       if (need.kind !== 'silence') continue;
-      await announceReading(this.parts, need.entries);
+      await announceReading(this.host, need.entries);
       // Announces the next part as well, as each part begins the run again.
       ranges.announcedEntries = 2 * need.entries;
     }

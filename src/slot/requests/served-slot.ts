@@ -1,0 +1,56 @@
+/** The slot (slot.ts) as the code that serves its requests sees it. */
+import type { Env } from '../../env.js';
+import type { Raft } from '../../raft/raft.js';
+import type { LogPlace } from '../apply/applier.js';
+import type { ReplicaDescriptor } from '../model/descriptor.js';
+import type { Group } from '../model/group.js';
+import type { StateMachine } from '../model/machine.js';
+import type { SlotClock } from '../model/stamp.js';
+import type { DuePace } from '../state/due-keys.js';
+import type { Loader } from '../state/loader.js';
+import type { PoolFigures } from '../state/pool-figures.js';
+import type { SlotState } from '../state/state.js';
+
+export interface RequestSettings {
+  /** Raft refuses an entry that is larger than `proposalBytesMax`. */
+  readonly raft: { readonly proposalBytesMax: number };
+  /** An entry takes no further command once it is this large. */
+  readonly entryBytesTarget: number;
+  /** Most requests that may be taken and not yet answered; further ones are refused. */
+  readonly outstandingRequestsMax: number;
+  /** A request without an answer for this long is refused, or answered `unknown` if it is in the log. */
+  readonly requestTimeoutMs: number;
+  /** Most read-index rounds in flight; later reads wait and share the next round. */
+  readonly readRoundsMax: number;
+  /** Bytes of pages that one read may load: its reply is hardly smaller, and a larger one can't be sent. */
+  readonly readBytesMax: number;
+}
+
+export interface ServedSlot<R> {
+  readonly env: Env;
+  readonly machine: StateMachine<R>;
+  readonly settings: RequestSettings;
+  readonly shared: { readonly slotCount: number; readonly figures: PoolFigures; readonly duePace: DuePace };
+  readonly peers: { featureLevel(): number };
+  readonly descriptor: ReplicaDescriptor;
+  readonly raft: Raft;
+  readonly clock: SlotClock;
+  readonly state: SlotState;
+  readonly loader: Loader;
+  /** The last entry that is applied. */
+  readonly applier: LogPlace;
+  readonly reshaping: { holdsMisdirected(): boolean };
+  readonly isLeader: boolean;
+  readonly isClosed: boolean;
+  /** Whether a read may see the state now. */
+  mayRead(): boolean;
+  /** Whether the group's disks are too full for this write. */
+  hasNoRoomFor(group: Group): boolean;
+  isTurnSpent(): boolean;
+  wake(): void;
+  /** Continues in the next turn of the event loop, after the other slots. */
+  wakeLast(): void;
+  wakeToPropose(): void;
+  /** Keeps the Raft group awake. */
+  wakeGroup(): void;
+}
