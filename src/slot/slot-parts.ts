@@ -5,7 +5,7 @@ import type { RaftSettings } from '../raft/ready.js';
 import type { Binlog, BinlogEntry } from '../storage/binlog/binlog.js';
 import type { Engine } from '../storage/engine/engine.js';
 import type { AsyncEvent } from './async/early-apply.js';
-import type { Waiter } from './blocked/clients.js';
+import type { BlockedChannels } from './blocked/clients.js';
 import type { Checkpointer } from './checkpoint/checkpoint.js';
 import { nodeOf, type ReplicaDescriptor, ringDistance } from './model/descriptor.js';
 import type { Group } from './model/group.js';
@@ -85,17 +85,13 @@ export interface SlotPeers<S> {
 }
 
 /** The ways to clients, on any node, for what is not the reply to a request. */
-export interface SlotChannels {
+export interface SlotChannels extends BlockedChannels {
   /** Sends an entry's messages and key events to the clients that listen. */
   publish(groupId: number, notices: readonly Notice[]): void;
   /** Whether any client listens to key events. */
   keysAreFollowed(): boolean;
   /** Reports changed keys to the clients that keep copies of them. */
   invalidate(stale: readonly StaleKeys[]): void;
-  /** Reports to a blocked client's node that an element has arrived. False: the node can't be reached now. */
-  wakeClient(groupId: number, waiter: Waiter): boolean;
-  /** Reports to a node (undefined: this one) that its blocked clients were dropped here, and must ask again. */
-  wakeAllClients(groupId: number, nodeId: number | undefined): void;
 }
 
 /** All that a slot reports to its node. */

@@ -21,6 +21,7 @@ import type { MemberId, Message } from '../raft/message.js';
 import { Raft } from '../raft/raft.js';
 import type { ConfigurationChange, EntryLoad, RaftStatus, Ready } from '../raft/ready.js';
 import type { BinlogEntry, RecoveredReplica } from '../storage/binlog/binlog.js';
+import type { Admission } from './admission.js';
 import { Applier, type ApplierHost } from './apply/applier.js';
 import type { EntryRun } from './apply/apply.js';
 import { EarlyApply, type EarlyApplyHost } from './async/early-apply.js';
@@ -72,6 +73,7 @@ export class Slot<R>
   readonly applier: Applier<R>;
   readonly freezer: Freezer;
   readonly serving: Serving<R>;
+  readonly admission: Admission<R>;
   readonly reshaping: Reshaping<R>;
   /** Snapshots that replace state and log. */
   readonly installs: Installs;
@@ -124,6 +126,7 @@ export class Slot<R>
     this.applier = new Applier(applied, state, machine, this.loader, this);
     this.freezer = new Freezer(state, this.clock, this.applier, this);
     this.serving = new Serving(this, parts.channels);
+    this.admission = this.serving.admission;
     this.earlyApply = descriptor.isAsync ? new EarlyApply(this, recovered?.ledTerms ?? []) : undefined;
     this.reshaping = new Reshaping(this);
   }
@@ -144,6 +147,10 @@ export class Slot<R>
     return this.raft.kind === 'leader';
   }
 
+  get isLeaderUpToDate(): boolean {
+    return this.isLeader && this.applier.term === this.raft.term;
+  }
+
   get appliedTo(): { readonly index: number; readonly term: number } {
     return { index: this.applier.index, term: this.applier.term };
   }
@@ -155,7 +162,7 @@ export class Slot<R>
 
   /** Takes a client's request; `expectedTerm` 0 accepts any term. A follower takes reads that are meant for it. */
   execute(request: SlotRequest<R>, expectedTerm: number): void {
-    this.serving.execute(request, expectedTerm);
+    this.admission.execute(request, expectedTerm);
   }
 
   /** Answers how many other members have an entry of this group on disk. Refused when this replica doesn't lead. */
@@ -189,7 +196,7 @@ export class Slot<R>
 
   /** Called when a node is gone or unreachable: if it led this group, another leader may be elected, and messages to it may be lost. */
   peerDown(nodeId: number): void {
-    this.serving.blocked?.nodeGone(nodeId);
+    this.admission.blocked?.nodeGone(nodeId);
     for (const member of this.membersOn(nodeId)) {
       this.raft.unreachable(member, this.now());
       const turn = campaignTurn(this.raft.status.configuration, this.descriptor, member);
@@ -246,8 +253,7 @@ export class Slot<R>
    * former leaders in the log that this clock has not seen, and slot time would go back.
    */
   proposeWaiting(): void {
-    if (this.reshaping.isHeld) return;
-    this.serving.proposals.proposeAll(this.isLeader && this.applier.term === this.raft.term);
+    if (this.isLeaderUpToDate && !this.reshaping.isHeld) this.serving.proposals.proposeAll();
   }
 
   /** Handles all that Raft has ready, applies and answers. Records to be saved, and the actions that wait for them, go into `batch`. */

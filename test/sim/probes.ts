@@ -12,13 +12,13 @@ import { Rest } from '../../src/raft/quiescence.js';
 import { Raft } from '../../src/raft/raft.js';
 import { ReadRounds } from '../../src/raft/read.js';
 import { Transfer } from '../../src/raft/transfer.js';
+import { Admission } from '../../src/slot/admission.js';
 import { EntryRun } from '../../src/slot/apply/apply.js';
 import { EarlyApply } from '../../src/slot/async/early-apply.js';
 import { Freezer } from '../../src/slot/checkpoint/freezer.js';
-import { holds } from '../../src/slot/requests/lanes.js';
 import type { SlotRequest } from '../../src/slot/requests/request.js';
 import { Requests } from '../../src/slot/requests/requests.js';
-import { Serving } from '../../src/slot/serving.js';
+import type { Taken } from '../../src/slot/requests/taken.js';
 import { Slot } from '../../src/slot/slot.js';
 import type { RarePath } from './coverage.js';
 
@@ -162,10 +162,11 @@ around(EntryRun.prototype, 'go', (_run, _given, call) => {
   return needs;
 });
 
-around(Requests.prototype, 'take', (requests: Requests<unknown>, [request], call) => {
-  met('read served by a follower', (request as SlotRequest<unknown>).here);
+around(Admission.prototype, 'passedLocks', (_admission, [given], call) => {
+  const taken = given as Taken<unknown>;
+  met('read served by a follower', taken.request.here);
   call();
-  met('session order held back', holds(requests['lanes'].of((request as SlotRequest<unknown>).session)));
+  met('session order held back', taken.state === 'held');
 });
 
 const forwarded = new WeakSet<object>();
@@ -177,10 +178,10 @@ around(Forwarder.prototype, 'send', (_forwarder, given, call) => {
   return call();
 });
 
-around(Serving.prototype, 'readNow', (serving, _given, call) => {
+around(Admission.prototype, 'readNow', (admission, _given, call) => {
   const replies = call();
   // Its index is what was applied; asked and known are one moment.
-  if (replies !== undefined) probed!.readAtOnce(serving['slot'] as NodeSlot);
+  if (replies !== undefined) probed!.readAtOnce(admission['slot'] as NodeSlot);
   met('read answered at once', replies !== undefined);
   return replies;
 });

@@ -39,12 +39,7 @@ class World {
       },
       {
         env: this.clock.env(1).env,
-        read: (request) =>
-          this.later(() => request.done(done(this.first(request) === undefined ? NOTHING : '1'))),
-        write: (request) => this.later(() => request.done(done(this.pop(request)))),
-        view: () => ({}) as View,
-        tell: (waiter) => !this.isDeaf && this.told.push(waiter) > 0,
-        tellAll: (from) => void this.log.push(`all of ${from ?? 'here'}`),
+        descriptor: { groupId: 1, tableId: 0, slot: 0, memberId: 1, voters: [1] },
         wake: () => {
           this.isWoken = true;
         },
@@ -52,6 +47,16 @@ class World {
           this.isWoken = true;
         },
         isTurnSpent: () => this.isBusy,
+      },
+      {
+        readSoon: (request) =>
+          this.later(() => request.done(done(this.first(request) === undefined ? NOTHING : '1'))),
+        enter: (request) => this.later(() => request.done(done(this.pop(request)))),
+        view: () => ({}) as View,
+      },
+      {
+        wakeClient: (_groupId, waiter) => !this.isDeaf && this.told.push(waiter) > 0,
+        wakeAllClients: (_groupId, from) => void this.log.push(`all of ${from ?? 'here'}`),
       },
     );
   }

@@ -1,10 +1,10 @@
 /** What a slot takes on once it was split or merged, and what belongs to others. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { isHere } from '../../src/slot/admission.js';
 import { stepGroup } from '../../src/slot/model/group.js';
 import { hash14 } from '../../src/slot/model/hash.js';
 import { releaseStep, type Step } from '../../src/slot/model/steps.js';
-import { isHere } from '../../src/slot/requests/is-here.js';
 import { OwnKeys } from '../../src/slot/state/own-keys.js';
 
 const machine = { keys: (argv: readonly Buffer[]): readonly Buffer[] => argv.slice(1) };

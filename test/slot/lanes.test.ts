@@ -1,7 +1,7 @@
-/** Sessions at one slot: which are remembered, and what is forgotten (lanes.ts). */
+/** Sessions at one slot: which are remembered, and what is forgotten (taken.ts). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Lanes } from '../../src/slot/requests/lanes.js';
+import { Lanes } from '../../src/slot/requests/taken.js';
 
 test('a session with nothing under way is as good as unknown', () => {
   const lanes = new Lanes<string>();

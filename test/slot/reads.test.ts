@@ -1,63 +1,32 @@
 /** Reads that lean on a lease, and a process that is stopped at the worst moment. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { StateMachine } from '../../src/slot/model/machine.js';
-import type { SlotClock } from '../../src/slot/model/stamp.js';
 import { PageFault } from '../../src/slot/model/txn.js';
-import { Reads } from '../../src/slot/requests/reads.js';
-import { Requests } from '../../src/slot/requests/requests.js';
-import type { Loader } from '../../src/slot/state/loader.js';
-import { noPoolFigures } from '../../src/slot/state/pool-figures.js';
-import type { SlotState } from '../../src/slot/state/state.js';
+import { StubSlot } from './stub-slot.js';
+import { argv } from './tiny-machine.js';
 
-class Stand {
-  readonly requests = new Requests<string>({
-    nowMs: () => 0,
-    timeoutMs: 1000,
-    seesSlot: () => false,
-    letIn: () => {},
-    unguarded: (request) => request,
-    logged: () => {},
-    isLocked: () => false,
-    comeAgain: () => {},
-  });
+const GET = { kind: 'lone', commands: [argv('get k')] } as const;
+
+class Stand extends StubSlot {
+  readonly requests = this.admission.requests;
+  private readonly reads = this.admission.reads;
   readonly answers: string[] = [];
   value = 'old';
-  leaseHolds = true;
   /** What happens while the read runs. */
   meanwhile = (): void => {};
-  private readonly reads = new Reads<string>(
-    this.requests,
-    {} as SlotState,
-    { lastStampMs: 0, nowMs: () => 0, latelyMs: () => 0 } as SlotClock,
-    {
-      read: () => {
-        const seen = this.value;
-        this.meanwhile();
-        return seen;
-      },
-    } as unknown as StateMachine<string>,
-    {} as Loader,
-    {
-      wake: () => {},
-      isLate: () => false,
-      wantClock: () => true,
-      seed: () => 1,
-      readBytesMax: Number.POSITIVE_INFINITY,
-      figures: noPoolFigures(),
-      leaseHolds: () => this.leaseHolds,
-      isTurnSpent: () => false,
-      wakeLast: () => {},
-      inUse: () => {},
-    },
-  );
+
+  override read = (): string => {
+    const seen = this.value;
+    this.meanwhile();
+    return seen;
+  };
 
   ask(): void {
-    this.requests.take({
+    this.admission.enter({
       session: 's',
       kind: 'read',
       here: false,
-      group: { kind: 'lone', commands: [[]] },
+      group: GET,
       deadlineMs: Number.POSITIVE_INFINITY,
       done: (outcome) => void this.answers.push(outcome.kind === 'done' ? outcome.replies[0]! : outcome.kind),
     });
@@ -65,7 +34,7 @@ class Stand {
 
   /** At once, or not at all. */
   now(): readonly string[] | undefined {
-    return this.reads.now({ kind: 'lone', commands: [[]] });
+    return this.reads.now(GET);
   }
 
   indexKnown(context: number, leased: boolean): void {
@@ -92,7 +61,7 @@ test('a read that outlasts the lease is answered once this member is known to ha
   stand.ask();
   stand.indexKnown(1, true);
   assert.deepEqual(stand.answers, []);
-  assert.ok(stand.requests.hasReadsToAsk);
+  assert.ok(stand.requests.wantsReadIndex);
   stand.indexKnown(2, false);
   assert.deepEqual(stand.answers, ['old']);
   assert.equal(runs, 1);
@@ -126,5 +95,5 @@ test('a read that meets what is not in memory has to wait, and leaves nothing be
     throw new PageFault([{ kind: 'record', key: Buffer.from('cold') }]);
   };
   assert.equal(stand.now(), undefined);
-  assert.ok(!stand.requests.hasReadsToAsk);
+  assert.ok(!stand.requests.wantsReadIndex);
 });

@@ -2,40 +2,41 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { openBefore } from '../../src/slot/requests/lanes.js';
-import type { Outcome, SlotRequest, TakenRead } from '../../src/slot/requests/request.js';
-import { Requests } from '../../src/slot/requests/requests.js';
+import type { Outcome } from '../../src/slot/requests/request.js';
+import { type TakenRead, TakenWrite } from '../../src/slot/requests/taken.js';
+import { StubSlot } from './stub-slot.js';
+import { argv } from './tiny-machine.js';
 
 /** Requests by name, with the answers in the order in which they came. */
 class Bench {
   readonly answers: string[] = [];
-  nowMs = 0;
-  readonly requests = new Requests<string>({
-    nowMs: () => this.nowMs,
-    timeoutMs: 100,
-    seesSlot: (group) => group.kind !== 'step' && group.commands.length === 0,
-    letIn: () => void this.answers.push('let in'),
-    unguarded: (request) => request,
-    logged: () => {},
-    isLocked: () => false,
-    comeAgain: () => assert.fail('nothing is locked'),
-  });
+  readonly slot = new StubSlot();
+  readonly requests = this.slot.admission.requests;
   private nextIndex = 1;
+  private isAsking = false;
+
+  constructor() {
+    this.slot.wakeToPropose = () => {
+      if (!this.isAsking) this.answers.push('let in');
+    };
+  }
 
   read(name: string, session = 's', deadlineMs = 1000): void {
-    this.requests.take(this.request('read', name, session, deadlineMs));
+    this.ask('read', 'get k', name, session, deadlineMs);
   }
 
   /** Of all the slot's keys. */
   scan(name: string, session = 's'): void {
-    this.requests.take({
-      ...this.request('read', name, session, 1000),
-      group: { kind: 'lone', commands: [] },
-    });
+    this.ask('read', 'scan', name, session, 1000);
   }
 
   write(name: string, session = 's', deadlineMs = 1000): void {
-    this.requests.take(this.request('write', name, session, deadlineMs));
+    this.ask('write', 'del k', name, session, deadlineMs);
+  }
+
+  close(): void {
+    this.slot.isClosed = true;
+    this.requests.close();
   }
 
   /** All that waits becomes one entry; its index. */
@@ -44,7 +45,7 @@ class Bench {
     this.requests.appended(
       index,
       term,
-      this.requests.takeWaiting(() => true),
+      this.requests.takeQueued(() => true),
     );
     return index;
   }
@@ -72,15 +73,17 @@ class Bench {
       this.requests.settleRead(read, { kind: 'done', replies: ['read'] });
   }
 
-  private request(
-    kind: 'read' | 'write',
-    name: string,
-    session: string,
-    deadlineMs: number,
-  ): SlotRequest<string> {
+  private ask(kind: 'read' | 'write', line: string, name: string, session: string, deadlineMs: number): void {
     const done = (outcome: Outcome<string>): void => void this.answers.push(`${name} ${words(outcome)}`);
-    return { session, kind, here: false, group: { kind: 'lone', commands: [[]] }, deadlineMs, done };
+    const group = { kind: 'lone', commands: [argv(line)] } as const;
+    this.isAsking = true;
+    this.slot.admission.execute({ session, kind, here: false, group, deadlineMs, done }, 0);
+    this.isAsking = false;
   }
+}
+
+function openBefore(write: TakenWrite<string>): readonly TakenRead<string>[] {
+  return write.lane.openBefore(write);
 }
 
 function words(outcome: Outcome<string>): string {
@@ -132,7 +135,7 @@ test('a write waits for a read of the whole slot, and for one that waits for the
   bench.scan('scan');
   bench.write('w');
   bench.write('other', 'another session');
-  assert.equal(bench.requests.waitingCount, 1);
+  assert.equal(bench.requests.queuedCount, 1);
   bench.confirm(0);
   bench.serve(0);
   assert.deepEqual(bench.answers, ['scan read', 'let in']);
@@ -141,10 +144,10 @@ test('a write waits for a read of the whole slot, and for one that waits for the
   const [cold] = bench.runnable(0);
   bench.requests.loading(cold!);
   bench.write('behind', 'third');
-  assert.equal(bench.requests.waitingCount, 2);
-  bench.requests.again(cold!);
+  assert.equal(bench.requests.queuedCount, 2);
+  bench.requests.runAgain(cold!);
   bench.serve(0);
-  assert.equal(bench.requests.waitingCount, 3);
+  assert.equal(bench.requests.queuedCount, 3);
   assert.deepEqual(bench.answers.slice(2), ['cold read', 'let in']);
 });
 
@@ -153,7 +156,7 @@ test('who waits in a queue that moves hears nothing of time-outs, but not for ev
   bench.write('first', 'a', 100);
   bench.append();
   bench.write('second', 'b', 100);
-  bench.nowMs = 90;
+  bench.slot.nowMs = 90;
   bench.apply(1);
   bench.requests.expire(100);
   assert.deepEqual(bench.answers, ['first reply 0']);
@@ -161,10 +164,10 @@ test('who waits in a queue that moves hears nothing of time-outs, but not for ev
   bench.requests.expire(190);
   assert.deepEqual(bench.answers, ['first reply 0', 'second timeout']);
   bench.write('third', 'b', 1000);
-  for (bench.nowMs = 1000; bench.answers.length === 2; bench.nowMs += 100) {
-    assert.ok(bench.nowMs < 1_000_000);
-    bench.requests.moved();
-    bench.requests.expire(bench.nowMs);
+  for (bench.slot.nowMs = 1000; bench.answers.length === 2; bench.slot.nowMs += 100) {
+    assert.ok(bench.slot.nowMs < 1_000_000);
+    bench.requests.madeProgress();
+    bench.requests.expire(bench.slot.nowMs);
   }
 });
 
@@ -184,7 +187,7 @@ test('one round confirms all reads that came before it, and none that came after
   bench.read('late', 'c');
   bench.requests.readIndexKnown(1, 0, false);
   assert.equal(bench.runnable(0).length, 2);
-  assert.ok(bench.requests.hasReadsToAsk);
+  assert.ok(bench.requests.wantsReadIndex);
 });
 
 test('a read that met a newly dead key runs again only after an entry stamped that late', () => {
@@ -193,7 +196,7 @@ test('a read that met a newly dead key runs again only after an entry stamped th
   bench.confirm(0);
   const [read] = bench.runnable(0);
   read!.untilStampMs = 500;
-  bench.requests.again(read!);
+  bench.requests.runAgain(read!);
   assert.equal(bench.runnable(0, 499).length, 0);
   assert.equal(bench.runnable(0, 500).length, 1);
 });
@@ -237,6 +240,38 @@ test('an index used again after the tail was cut off answers who waited there', 
   assert.equal(bench.requests.outstanding, 0);
 });
 
+test('entries that an earlier term left behind a new one are decided by their own indexes', () => {
+  const bench = new Bench();
+  for (const index of [8, 9, 10, 12]) {
+    bench.write(`old ${index}`);
+    bench.append(1, index);
+  }
+  bench.write('new');
+  bench.append(3, 7);
+  bench.apply(9, 1);
+  bench.apply(9, 1);
+  bench.apply(11, 1);
+  assert.deepEqual(bench.answers, ['old 9 reply 0'], 'an entry is taken once, from wherever it stands');
+  bench.requests.passed(11);
+  assert.deepEqual(bench.answers.slice(1), ['new unknown', 'old 8 unknown', 'old 10 unknown']);
+  assert.equal(bench.requests.outstanding, 1, 'a snapshot passes all up to its index, and no other');
+});
+
+test('an answer that contradicts the log, or a second one, stops the process before a client gets it', () => {
+  const answers: string[] = [];
+  const group = { kind: 'lone', commands: [] } as const;
+  const done = (outcome: Outcome<string>): void => void answers.push(words(outcome));
+  const write = new TakenWrite({ session: 's', kind: 'write', here: false, group, deadlineMs: 0, done });
+  assert.throws(() => write.moveTo('logged'), /skips a state .*"arrived".*"logged"/);
+  write.moveTo('queued');
+  assert.throws(() => write.answer({ kind: 'unknown' }), /contradicts the log/);
+  write.moveTo('logged');
+  assert.throws(() => write.answer({ kind: 'refused', why: 'timeout' }), /contradicts the log/);
+  write.answer({ kind: 'unknown' });
+  assert.throws(() => write.answer({ kind: 'done', replies: [] }), /skips a state/);
+  assert.deepEqual(answers, ['unknown']);
+});
+
 test('past the deadline: refused where nothing was appended, unknown where it was', () => {
   const bench = new Bench();
   bench.write('pending', 'a', 10);
@@ -264,8 +299,8 @@ test('a replica that closes answers all, also those that nobody will hear of aga
   bench.confirm(0);
   const [loading] = bench.runnable(0);
   bench.write('waiting', 'c');
-  bench.requests.close();
-  bench.requests.again(loading!);
+  bench.close();
+  bench.requests.runAgain(loading!);
   assert.deepEqual(bench.answers, ['waiting notLeader', 'pending unknown', 'loading notLeader']);
   assert.equal(bench.requests.outstanding, 0);
 });
@@ -289,7 +324,7 @@ test('whatever happens, each request is answered once, and each session in an or
         if (kind === 'read') bench.read(`${taken++}`, `${session}`, at + 20);
         if (kind === 'scan') bench.scan(`${taken++}`, `${session}`);
         if (kind === 'write') bench.write(`${taken++}`, `${session}`, at + 20);
-        if (kind === 'append' && bench.requests.waitingCount > 0) pending.push([bench.append(term), term]);
+        if (kind === 'append' && bench.requests.queuedCount > 0) pending.push([bench.append(term), term]);
         if (kind === 'apply' && pending.length > 0) {
           const [index, ofTerm] = pending.shift()!;
           bench.apply(index, ofTerm, taken);
@@ -303,7 +338,7 @@ test('whatever happens, each request is answered once, and each session in an or
           bench.requests.refuseOpen();
         }
       });
-      bench.requests.close();
+      bench.close();
       bench.answers.splice(0, bench.answers.length, ...bench.answers.filter((answer) => answer !== 'let in'));
       assert.equal(bench.answers.length, taken);
       assert.equal(new Set(bench.answers.map((answer) => answer.split(' ')[0])).size, taken);

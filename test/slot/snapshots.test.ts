@@ -224,7 +224,7 @@ test('a client whose write was overtaken by a snapshot is told that its fate is 
   await group.clock.pass(3000);
   assert.ok(installs(old) >= 1);
   assert.deepEqual(group.answers, ['set lost 1 -> unknown']);
-  assert.equal(old.slot.requests.pendingEntries, 0);
+  assert.equal(old.slot.requests.loggedEntries, 0);
   assertSame(group);
 });
 

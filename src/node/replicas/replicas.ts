@@ -258,7 +258,7 @@ export class Replicas implements LocalSlots, ReplicaHost {
   }
 
   readonly readNow: LocalSlots['readNow'] = (groupId, session, group, term, meant, reader) =>
-    this.byGroup.get(groupId)?.serving.readNow(session, group, term, meant, reader);
+    this.byGroup.get(groupId)?.admission.readNow(session, group, term, meant, reader);
 
   execute(groupId: number, taken: SlotRequest<Reply, Payload>, expectedTerm: number): void {
     const { group } = taken;
@@ -280,7 +280,7 @@ export class Replicas implements LocalSlots, ReplicaHost {
   }
 
   readonly leave: LocalSlots['leave'] = (groupId, session, part) =>
-    this.byGroup.get(groupId)?.serving.blocked?.leave(session, part);
+    this.byGroup.get(groupId)?.admission.blocked?.leave(session, part);
 
   /** The leader and term that the local replica knows. An undesired follower reports none: its term may be ahead of its group's. */
   leadership(groupId: number): Leadership {

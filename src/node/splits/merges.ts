@@ -66,7 +66,7 @@ export async function merge(
 ): Promise<void> {
   const both = [slot, source];
   const [own, its] = [slot.state.own, source.state.own];
-  for (const { serving } of both) serving.closeToUnits();
+  for (const { admission } of both) admission.lockQueue.close();
   try {
     const isFree = (): boolean => both.every(({ state }) => state.locks.areNone) && hasNoUnits(source);
     if (!(await leading.until(isFree, LOCKS_MS_MAX))) return;
@@ -96,8 +96,8 @@ export async function merge(
       return;
     await leading.until(() => isMerged(slot, source) && own.mergeSource === undefined, WRITE_MS_MAX);
   } finally {
-    for (const { reshaping, serving } of both) {
-      serving.openToUnits();
+    for (const { reshaping, admission } of both) {
+      admission.lockQueue.reopen();
       reshaping.letGo();
     }
   }

@@ -46,12 +46,12 @@ export async function split(
   cut: Cut,
   leading: WhileLeading,
 ): Promise<void> {
-  const { reshaping, serving, state } = slot;
+  const { reshaping, admission, state } = slot;
   const survey = await surveyOf(parts, slot, cut.at);
   if (survey === undefined) return;
   try {
     if (!(await bringHome(parts.env, slot, survey, leading))) return;
-    serving.closeToUnits();
+    admission.lockQueue.close();
     if (!(await leading.until(() => state.locks.isEmpty, LOCKS_MS_MAX))) return;
     reshaping.hold();
     const isReady = (): boolean => reshaping.isAtRest && state.locks.isEmpty && survey.misplaced.size === 0;
@@ -61,7 +61,7 @@ export async function split(
   } finally {
     survey.end();
     state.own.survey = undefined;
-    serving.openToUnits();
+    admission.lockQueue.reopen();
     reshaping.letGo();
   }
 }

@@ -370,7 +370,7 @@ class UnitSender {
   ): Promise<Parameters<SlotRequest<Reply>['done']>[0]> {
     const { home, term } = this;
     const session = this.queue.name;
-    const replies = kind === 'read' ? home.serving.readNow(session, group, term, meant) : undefined;
+    const replies = kind === 'read' ? home.admission.readNow(session, group, term, meant) : undefined;
     if (replies !== undefined) return Promise.resolve({ kind: 'done', replies });
     return new Promise((done) =>
       home.execute({ session, kind, here: false, group, meant, deadlineMs, done }, term),

@@ -14,10 +14,11 @@
  *   be notified, and learns it from the break.
  */
 import { invariant } from '../../assert.js';
-import type { Env, Timer } from '../../env.js';
+import type { Timer } from '../../env.js';
 import type { Argv, WaitingRules, Wanted } from '../model/machine.js';
 import { PageFault, type View } from '../model/txn.js';
 import type { Outcome, SlotRequest } from '../requests/request.js';
+import type { ServedSlot } from '../requests/served-slot.js';
 import { type Line, Lines } from './line.js';
 
 /** Most waiting clients; further ones are refused. */
@@ -35,23 +36,22 @@ export interface Waiter {
   readonly part: number;
 }
 
+/** The slot's admission (admission.ts) as this file sees it. */
 export interface BlockedHost<R> {
-  readonly env: Pick<Env, 'after' | 'monotonicMs'>;
   /** Answers a read as soon as that is allowed. */
-  read(request: SlotRequest<R>): void;
-  /** Proposes a write. */
-  write(request: SlotRequest<R>): void;
+  readSoon(request: SlotRequest<R>): void;
+  /** Sends a write on its way into the log. */
+  enter(request: SlotRequest<R>): void;
   /** The state as it is now. */
   view(): View;
-  /** Reports to the client's node that there is something for it. False: that isn't possible now. */
-  tell(waiter: Waiter): boolean;
-  /** Makes all waiting clients of that node ask again. */
-  tellAll(from: number | undefined): void;
-  /** Asks for a call of `serve` soon. */
-  wake(): void;
-  /** Like `wake`, but after the other slots: this one has had its share of the event loop's turn. */
-  wakeLast(): void;
-  isTurnSpent(): boolean;
+}
+
+/** The ways to the nodes of blocked clients. */
+export interface BlockedChannels {
+  /** Reports to a client's node that an element has arrived. False: the node can't be reached now. */
+  wakeClient(groupId: number, waiter: Waiter): boolean;
+  /** Reports to a node (undefined: this one) that its blocked clients were dropped here, and must ask again. */
+  wakeAllClients(groupId: number, nodeId: number | undefined): void;
 }
 
 export interface Client<R> extends Waiter {
@@ -83,7 +83,9 @@ export class BlockedClients<R> {
 
   constructor(
     private readonly rules: WaitingRules<R>,
-    private readonly host: BlockedHost<R>,
+    private readonly slot: Pick<ServedSlot<R>, 'env' | 'descriptor' | 'isTurnSpent' | 'wake' | 'wakeLast'>,
+    private readonly admission: BlockedHost<R>,
+    private readonly channels: BlockedChannels,
   ) {}
 
   /** Takes a request whose client blocks if there is no element for it. */
@@ -95,19 +97,20 @@ export class BlockedClients<R> {
     const client = this.enter(id, request, known);
     const { session, reader, group, deadlineMs } = request;
     const done = (outcome: Outcome<R>): void => this.looked(client, request, outcome);
-    this.host.read({ session, reader, kind: 'read', here: false, group, deadlineMs, done });
+    this.admission.readSoon({ session, reader, kind: 'read', here: false, group, deadlineMs, done });
   }
 
   /** Wakes clients for which something has arrived. Called between entries. */
   serve(): void {
     if (!this.lines.hasChanged) return;
-    const view = this.host.view();
+    const view = this.admission.view();
     const woken: Client<R>[] = [];
     for (const line of this.lines.takeChanged()) {
       if (!this.mayWake(woken) || !this.serveLine(line, view, woken)) this.lines.touch(line.keyName);
     }
-    for (const client of woken) client.isTold = this.host.tell(client);
-    if (this.lines.hasChanged) this.host.wakeLast();
+    for (const client of woken)
+      client.isTold = this.channels.wakeClient(this.slot.descriptor.groupId, client);
+    if (this.lines.hasChanged) this.slot.wakeLast();
   }
 
   /** Called when the client has what it wanted, or has given up. */
@@ -120,7 +123,7 @@ export class BlockedClients<R> {
   nodeGone(from: number): void {
     const theirs = [...this.clients.values()].filter((one) => one.from === from && one.state !== 'taking');
     for (const client of theirs) this.forget(client);
-    if (theirs.length > 0) this.host.tellAll(from);
+    if (theirs.length > 0) this.channels.wakeAllClients(this.slot.descriptor.groupId, from);
   }
 
   /** Called when this replica leads no more, or is closed. Requests that are under way here have been answered by then. */
@@ -131,7 +134,7 @@ export class BlockedClients<R> {
     this.woken.clear();
     this.timer?.cancel();
     this.timer = undefined;
-    for (const from of nodes) this.host.tellAll(from);
+    for (const from of nodes) this.channels.wakeAllClients(this.slot.descriptor.groupId, from);
   }
 
   private enter(id: string, request: SlotRequest<R>, known: Client<R> | undefined): Client<R> {
@@ -182,7 +185,7 @@ export class BlockedClients<R> {
     readonly line?: Line<Client<R>> | undefined;
     readonly isFree: boolean;
   } {
-    const view = this.host.view();
+    const view = this.admission.view();
     let taken: Line<Client<R>> | undefined;
     for (const line of client.lines) {
       const stock = this.stockOf(client, line, view);
@@ -218,7 +221,7 @@ export class BlockedClients<R> {
       }
       request.done(outcome);
     };
-    this.host.write({ session, reader, kind: 'write', here: false, group, deadlineMs, done });
+    this.admission.enter({ session, reader, kind: 'write', here: false, group, deadlineMs, done });
   }
 
   /** Puts the client back into its lines, because another command took the element first. The same entry may have brought more elements. */
@@ -238,7 +241,7 @@ export class BlockedClients<R> {
   private lookAgainAt(lines: readonly Line<Client<R>>[]): void {
     const waited = lines.filter(({ length }) => length > 0);
     for (const { keyName } of waited) this.lines.touch(keyName);
-    if (waited.length > 0) this.host.wake();
+    if (waited.length > 0) this.slot.wake();
   }
 
   /** Wakes clients of a line. False when the turn of the event loop ended before all were woken that could be. */
@@ -266,26 +269,26 @@ export class BlockedClients<R> {
   }
 
   private mayWake(woken: readonly Client<R>[]): boolean {
-    return woken.length < WOKEN_PER_TURN_MIN || !this.host.isTurnSpent();
+    return woken.length < WOKEN_PER_TURN_MIN || !this.slot.isTurnSpent();
   }
 
   private wakeUp(client: Client<R>, line: Line<Client<R>>): void {
     this.stepOut(client);
     this.promise(client, line);
     client.state = 'woken';
-    client.wokenAtMs = this.host.env.monotonicMs();
+    client.wokenAtMs = this.slot.env.monotonicMs();
     this.woken.add(client);
-    this.timer ??= this.host.env.after(WOKEN_MS, () => this.expire());
+    this.timer ??= this.slot.env.after(WOKEN_MS, () => this.expire());
   }
 
   /** Drops woken clients whose command didn't come in time. A client whose node couldn't be notified gets its former place in line back. */
   private expire(): void {
     this.timer = undefined;
-    const nowMs = this.host.env.monotonicMs();
+    const nowMs = this.slot.env.monotonicMs();
     for (const client of this.woken) {
       const leftMs = client.wokenAtMs + WOKEN_MS - nowMs;
       if (leftMs > 0) {
-        this.timer = this.host.env.after(leftMs, () => this.expire());
+        this.timer = this.slot.env.after(leftMs, () => this.expire());
         return;
       }
       this.woken.delete(client);

@@ -1,5 +1,5 @@
 /**
- * Holds requests back, before the slot takes them, while units over several slots have their keys locked.
+ * Holds requests back, before the slot admits them (admission.ts), while units over several slots have their keys locked.
  *
  * - A write waits until the lock's release is logged, and so follows it in the log.
  * - A read waits until the release is applied. A read of one key ignores locks that came after it, and sees the old value. A read of
@@ -10,14 +10,17 @@
  * A session's later requests wait behind its earlier ones. A lock doesn't overtake an earlier request that waits for the same keys. A
  * request is refused at its deadline: the unit that has its keys may be waiting for a slot without a majority.
  */
-import type { Env, Timer } from '../../env.js';
+import type { Timer } from '../../env.js';
+import { Queue } from '../../queue.js';
 import { type Group, keysNamedBy, namesNoKey } from '../model/group.js';
 import { nameOf } from '../model/keys.js';
 import { type Lock, LockTable } from '../model/lock-table.js';
 import type { KeyLocks } from '../model/locks.js';
 import type { StateMachine } from '../model/machine.js';
 import { type LockStep, lockOf, releasedBy, type Step } from '../model/steps.js';
-import type { RefusalReason, SlotRequest, TakenWrite } from './request.js';
+import type { RefusalReason, SlotRequest } from './request.js';
+import type { ServedSlot } from './served-slot.js';
+import type { Taken, TakenWrite } from './taken.js';
 
 /** What a unit wants to lock. */
 interface Wanted {
@@ -26,7 +29,7 @@ interface Wanted {
 }
 
 interface Waiting<R> {
-  readonly request: SlotRequest<R>;
+  readonly taken: Taken<R>;
   readonly wanted: Wanted | undefined;
   /**
    * Ordinal of the newest lock when the request arrived. undefined until a new leader has applied the entries of earlier terms: any lock in
@@ -38,46 +41,108 @@ interface Waiting<R> {
 /** Time between two checks for requests past their deadline. */
 const SWEEP_MS = 10;
 
-export interface LockQueueHost<R> {
-  /** Whether this replica leads and has applied all entries of earlier terms. Only then does it know every lock. */
-  isReady(): boolean;
-  take(request: SlotRequest<R>): void;
+export interface LockQueueListener<R> {
+  /** No lock is in the request's way any more. */
+  passedLocks(taken: Taken<R>): void;
 }
 
 export class LockQueue<R> {
+  /** Number of requests in `waiting` and `unchecked`. */
+  size = 0;
+  /** True while the slot is about to be split or merged: no unit gets its first lock here. */
+  isClosed = false;
+  /** Set while other writes are paused for a unit that reads the whole slot, and would otherwise never find it unchanged. */
+  pause: { readonly unit: string | undefined } | undefined;
   private waiting: Waiting<R>[] = [];
+  /** The requests that the running `checkAll` has not come to yet. They come after those in `waiting`. */
+  private unchecked = new Queue<Waiting<R>>();
   /** Number of requests in `waiting`, by session. */
   private readonly sessions = new Map<string, number>();
   /** The keys that waiting requests need: no later lock may take them first. */
   private readonly wanted = new LockTable<Waiting<R>>();
-  /** The requests that the running `passAll` has not checked yet. They come after those in `waiting`. */
-  private unseen: Waiting<R>[] = [];
-  /** The conditions at the last `look`: while they stay the same, checking the requests again is useless. */
-  private seen = { freed: 0, isReady: false };
+  /** The conditions at the last `recheck`: while they stay the same, checking the requests again is useless. */
+  private seen = { freed: 0, isUpToDate: false };
   private timer: Timer | undefined;
-  /** Set while other writes are paused for a unit that reads the whole slot, and would otherwise never find it unchanged. */
-  private held: { readonly unit: string | undefined } | undefined;
-  /** True while the slot is about to be split or merged: no unit gets its first lock here. */
-  private isClosing = false;
+  private readonly locks: KeyLocks;
+  private readonly machine: StateMachine<R>;
 
   constructor(
-    private readonly env: Pick<Env, 'after' | 'monotonicMs'>,
-    private readonly locks: KeyLocks,
-    private readonly machine: Pick<StateMachine<R>, 'keys'>,
-    private readonly host: LockQueueHost<R>,
-  ) {}
+    private readonly slot: ServedSlot<R>,
+    private readonly admission: LockQueueListener<R>,
+  ) {
+    this.locks = slot.state.locks;
+    this.machine = slot.machine;
+  }
 
-  get size(): number {
-    return this.waiting.length + this.unseen.length;
+  /** Passes the request on to the admission, now or later, or refuses it. */
+  add(taken: Taken<R>): void {
+    const { group, here } = taken.request;
+    this.pauseIfAsked(group);
+    const newestLock = here || this.slot.isLeaderUpToDate ? this.locks.newest : undefined;
+    const one = { taken, wanted: wantedBy(group), newestLock };
+    if (this.unchecked.length === 0) return this.check(one);
+    // A reply given during `checkAll` has brought the session's next request: it must stay behind those not checked yet.
+    taken.moveTo('locked');
+    this.unchecked.push(one);
+    this.size++;
+  }
+
+  private check(one: Waiting<R>): void {
+    const { taken, wanted } = one;
+    if (this.mayPass(one)) return this.pass(one);
+    // The unit has keys elsewhere, so waiting could deadlock (node/units/lock-set.ts). It may wait for a unit that is already releasing its locks.
+    if (wanted?.step.waits === false && !this.mayPass(one, true)) return refuse(one, 'busy');
+    taken.moveTo('locked');
+    this.waiting.push(one);
+    this.size++;
+    this.count(one, 1);
+    this.wanted.set(one, wanted?.lock ?? this.neededBy(taken.request));
+    this.sweepLater();
+  }
+
+  /** Whether the request may go on now; those in `waiting` came before it. `isEndingFree`: ignore locks whose release is under way. */
+  private mayPass(one: Waiting<R>, isEndingFree = false): boolean {
+    const { wanted } = one;
+    const { group, kind, session, here } = one.taken.request;
+    if (!here && !this.slot.isLeaderUpToDate) return false;
+    one.newestLock ??= this.locks.newest;
+    if (wanted === undefined && passesLocks(group)) return true;
+    if (this.sessions.has(session)) return false;
+    if (wanted !== undefined && this.isClosed && !this.locks.hasUnit(wanted.step.unit)) return false;
+    if (kind === 'read') return !this.isHidden(group, one.newestLock);
+    if (this.pause !== undefined && this.pause.unit !== wanted?.step.unit) return false;
+    if (wanted !== undefined && this.isWantedBefore(wanted)) return false;
+    return !this.isTaken(group, wanted, isEndingFree);
+  }
+
+  /** Passes a request on. A lock or a release counts from now until it is answered. */
+  private pass({ taken, wanted }: Waiting<R>): void {
+    const { request } = taken;
+    const unit = this.unitFreedBy(request.group);
+    if (wanted !== undefined) {
+      this.locks.take(wanted.step, wanted.lock);
+      taken.request = beforeAnswer(request, (isRefused) => {
+        this.locks.takenIsOver(wanted.step);
+        if (isRefused) this.recheck();
+      });
+    } else if (unit !== undefined) {
+      this.locks.ending.add(unit);
+      taken.request = beforeAnswer(request, (isRefused) => {
+        this.locks.ending.delete(unit);
+        // Lock requests that were allowed to wait for this release are refused now.
+        if (isRefused) this.checkAll();
+      });
+    }
+    this.admission.passedLocks(taken);
   }
 
   /** Whether a read that arrives now may bypass this queue. */
   isFree(session: string, group: Group): boolean {
-    this.heed(group);
-    if (this.isQuiet) return this.host.isReady();
-    const isBehind =
-      this.sessions.has(session) || this.unseen.some(({ request }) => request.session === session);
-    return !isBehind && !this.isHidden(group, this.locks.newest);
+    this.pauseIfAsked(group);
+    if (this.size === 0 && this.locks.isEmpty && !this.isClosed) return this.slot.isLeaderUpToDate;
+    if (this.sessions.has(session)) return false;
+    for (const { taken } of this.unchecked) if (taken.request.session === session) return false;
+    return !this.isHidden(group, this.locks.newest);
   }
 
   /**
@@ -90,48 +155,34 @@ export class LockQueue<R> {
     return mayBeOld && this.isHidden(group, here ? this.locks.newest : 0);
   }
 
-  /** Whether a request that its lane held back (lanes.ts) is blocked by a lock that was granted meanwhile. */
+  /** Whether a request that its lane held back (taken.ts) is blocked by a lock that was granted meanwhile. */
   isOvertaken({ group, kind }: SlotRequest<R>): boolean {
     if (kind === 'read') return this.isHidden(group, this.locks.newest);
     return group.kind !== 'step' && this.isTaken(group, undefined);
   }
 
-  /** Passes the request on to the slot, now or later, or refuses it. */
-  add(request: SlotRequest<R>): void {
-    this.heed(request.group);
-    const wanted = wantedBy(request.group);
-    if (this.isQuiet && this.held === undefined && (request.here || this.host.isReady()))
-      return this.pass(request, wanted);
-    const isKnown = request.here || this.host.isReady();
-    const one = { request, wanted, newestLock: isKnown ? this.locks.newest : undefined };
-    // A reply given during `passAll` may bring the session's next request: it must stay behind those not checked yet.
-    if (this.unseen.length > 0) this.unseen.push(one);
-    else this.takeIn(one);
-  }
-
   /** Called when the leader has appended these writes to its log, in this order. Every request taken from now on follows them. */
   logged(writes: readonly TakenWrite<R>[]): void {
-    if (this.locks.isEmpty) return;
     for (const { request } of writes) if (request.group.kind === 'step') this.stepLogged(request.group.step);
-    this.look();
+    this.recheck();
   }
 
   /** Called when something was logged or applied: keys may be free now. */
-  look(): void {
+  recheck(): void {
     if (this.waiting.length === 0) return;
     const { freed } = this.locks;
-    const isReady = this.host.isReady();
-    if (freed === this.seen.freed && isReady === this.seen.isReady) return;
-    this.seen = { freed, isReady };
-    this.passAll();
+    const isUpToDate = this.slot.isLeaderUpToDate;
+    if (freed === this.seen.freed && isUpToDate === this.seen.isUpToDate) return;
+    this.seen = { freed, isUpToDate };
+    this.checkAll();
   }
 
   /**
-   * Whether this request would free a unit's keys at once. A new leader that isn't ready says no: the step would wait here, and so would each
+   * Whether this request would free a unit's keys at once. A new leader that isn't up to date says no: the step would wait here, and so would each
    * repetition of it.
    */
   freesKeys(group: Group): boolean {
-    return this.host.isReady() && this.unitFreedBy(group) !== undefined;
+    return this.slot.isLeaderUpToDate && this.unitFreedBy(group) !== undefined;
   }
 
   /** The unit whose locks here this step releases. undefined also if another release of that unit is under way. */
@@ -141,75 +192,69 @@ export class LockQueue<R> {
   }
 
   close(): void {
-    this.isClosing = true;
+    this.isClosed = true;
   }
 
   reopen(): void {
-    this.isClosing = false;
-    this.passAll();
+    this.isClosed = false;
+    this.checkAll();
   }
 
-  refuseAll(why: RefusalReason = 'notLeader'): void {
-    const all = [...this.takeWaiting(() => true), ...this.unseen.splice(0)];
-    for (const { request } of all) refuse(request, why);
+  refuseAll(why: RefusalReason): void {
+    const all = [...this.takeWaiting(() => true), ...this.unchecked];
+    this.unchecked.clear();
+    this.size = 0;
+    for (const one of all) refuse(one, why);
   }
 
   /** Pauses other writes if a `listKeys` step asks for it. This only helps the unit to finish: its reads are validated later in any case. */
-  private heed(group: Group): void {
-    if (group.kind !== 'step' || group.step.kind !== 'listKeys' || this.held !== undefined) return;
+  private pauseIfAsked(group: Group): void {
+    if (group.kind !== 'step' || group.step.kind !== 'listKeys' || this.pause !== undefined) return;
     const { unit, holdWritesMs } = group.step;
     if (holdWritesMs === 0) return;
-    const hold = { unit };
-    this.held = hold;
-    this.env.after(holdWritesMs, () => {
-      if (this.held !== hold) return;
-      this.held = undefined;
-      this.passAll();
+    const pause = { unit };
+    this.pause = pause;
+    this.slot.env.after(holdWritesMs, () => {
+      if (this.pause !== pause) return;
+      this.pause = undefined;
+      this.checkAll();
     });
   }
 
   private stepLogged(step: Step): void {
     const released = releasedBy(step);
     if (released !== undefined) this.locks.logged(released, undefined);
-    if (released !== undefined && released === this.held?.unit) this.held = undefined;
+    if (released !== undefined && released === this.pause?.unit) this.pause = undefined;
     if (step.kind !== 'lock') return;
     this.locks.logged(step.unit, lockOf(step));
     this.locks.takenIsOver(step);
   }
 
-  private get isQuiet(): boolean {
-    return this.size === 0 && this.locks.isEmpty && !this.isClosing;
-  }
-
   /** Checks all waiting requests again, in order. A reentrant call leaves the work to the call that is under way. */
-  private passAll(): void {
-    const isUnderWay = this.unseen.length > 0;
-    this.unseen = [...this.takeWaiting(() => true), ...this.unseen];
+  private checkAll(): void {
+    const isUnderWay = this.unchecked.length > 0;
+    this.unchecked = new Queue([...this.takeWaiting(() => true), ...this.unchecked]);
     if (isUnderWay) return;
-    for (let one = this.unseen.shift(); one !== undefined; one = this.unseen.shift()) this.takeIn(one);
+    for (let one = this.unchecked.shift(); one !== undefined; one = this.unchecked.shift()) {
+      this.size--;
+      one.taken.moveTo('arrived');
+      this.check(one);
+    }
   }
 
-  private takeIn(one: Waiting<R>): void {
-    if (this.mayPass(one)) return this.pass(one.request, one.wanted);
-    // The unit has keys elsewhere, so waiting could deadlock (node/units/lock-set.ts). It may wait for a unit that is already releasing its locks.
-    if (one.wanted?.step.waits === false && !this.mayPass(one, true)) return refuse(one.request, 'busy');
-    this.waiting.push(one);
-    this.count(one, 1);
-    this.wanted.set(one, one.wanted?.lock ?? this.neededBy(one.request));
-    this.sweepLater();
-  }
-
+  /** Takes requests out of `waiting`. The caller counts them out of `size`. */
   private takeWaiting(which: (one: Waiting<R>) => boolean): readonly Waiting<R>[] {
-    const taken = this.waiting.filter(which);
+    const chosen = this.waiting.filter(which);
     this.waiting = this.waiting.filter((one) => !which(one));
-    for (const one of taken) {
+    for (const one of chosen) {
       this.wanted.set(one, undefined);
       this.count(one, -1);
     }
-    return taken;
+    return chosen;
   }
 
-  private count({ request: { session } }: Waiting<R>, more: number): void {
+  private count({ taken }: Waiting<R>, more: number): void {
+    const { session } = taken.request;
     const count = (this.sessions.get(session) ?? 0) + more;
     if (count === 0) this.sessions.delete(session);
     else this.sessions.set(session, count);
@@ -222,24 +267,9 @@ export class LockQueue<R> {
     return new Map(keys.map((key) => [nameOf(key), kind === 'read' ? 'shared' : 'exclusive']));
   }
 
-  /** Whether the request may go on now; those in `waiting` came before it. `isEndingFree`: ignore locks whose release is under way. */
-  private mayPass(one: Waiting<R>, isEndingFree = false): boolean {
-    const { request, wanted } = one;
-    const { group, kind, session, here } = request;
-    if (!here && !this.host.isReady()) return false;
-    one.newestLock ??= this.locks.newest;
-    if (wanted === undefined && passesLocks(group)) return true;
-    if (this.sessions.has(session)) return false;
-    if (wanted !== undefined && this.isClosing && !this.locks.hasUnit(wanted.step.unit)) return false;
-    if (kind === 'read') return !this.isHidden(group, one.newestLock);
-    if (this.held !== undefined && this.held.unit !== wanted?.step.unit) return false;
-    if (wanted !== undefined && this.isWantedBefore(wanted)) return false;
-    return !this.isTaken(group, wanted, isEndingFree);
-  }
-
   private isWantedBefore({ lock }: Wanted): boolean {
     for (const [name, mode] of lock) if (this.wanted.isInTheWay(name, mode)) return true;
-    return this.waiting.some(({ request }) => request.kind === 'write' && this.seesAll(request.group));
+    return this.waiting.some(({ taken }) => taken.kind === 'write' && this.seesAll(taken.request.group));
   }
 
   /** Whether a lock blocks this read. */
@@ -268,42 +298,15 @@ export class LockQueue<R> {
     return group.kind !== 'step' && namesNoKey(group, this.machine);
   }
 
-  private pass(request: SlotRequest<R>, wanted: Wanted | undefined): void {
-    if (wanted === undefined) return this.passOther(request);
-    const { step, lock } = wanted;
-    this.locks.take(step, lock);
-    this.host.take({
-      ...request,
-      done: (outcome) => {
-        this.locks.takenIsOver(step);
-        if (outcome.kind === 'refused') this.look();
-        request.done(outcome);
-      },
-    });
-  }
-
-  private passOther(request: SlotRequest<R>): void {
-    const unit = this.unitFreedBy(request.group);
-    if (unit === undefined) return this.host.take(request);
-    this.locks.ending.add(unit);
-    this.host.take({
-      ...request,
-      done: (outcome) => {
-        this.locks.ending.delete(unit);
-        // The release was refused: lock requests that were allowed to wait for it are refused now.
-        if (outcome.kind === 'refused') this.passAll();
-        request.done(outcome);
-      },
-    });
-  }
-
   private sweepLater(): void {
-    this.timer ??= this.env.after(SWEEP_MS, () => {
+    const { env } = this.slot;
+    this.timer ??= env.after(SWEEP_MS, () => {
       this.timer = undefined;
-      const nowMs = this.env.monotonicMs();
-      const late = this.takeWaiting(({ request }) => request.deadlineMs <= nowMs);
-      for (const { request } of late) refuse(request, 'timeout');
-      if (late.length > 0) this.passAll();
+      const nowMs = env.monotonicMs();
+      const late = this.takeWaiting(({ taken }) => taken.request.deadlineMs <= nowMs);
+      this.size -= late.length;
+      for (const one of late) refuse(one, 'timeout');
+      if (late.length > 0) this.checkAll();
       if (this.waiting.length > 0) this.sweepLater();
     });
   }
@@ -320,6 +323,17 @@ function passesLocks(group: Group): boolean {
   return group.kind === 'step' && group.step.kind !== 'readKeys';
 }
 
-function refuse<R>(request: SlotRequest<R>, why: RefusalReason): void {
-  request.done({ kind: 'refused', why });
+function refuse<R>({ taken }: Waiting<R>, why: RefusalReason): void {
+  taken.answer({ kind: 'refused', why });
+}
+
+/** The same request, which calls `first` before it is answered. */
+function beforeAnswer<R>(request: SlotRequest<R>, first: (isRefused: boolean) => void): SlotRequest<R> {
+  return {
+    ...request,
+    done: (outcome) => {
+      first(outcome.kind === 'refused');
+      request.done(outcome);
+    },
+  };
 }

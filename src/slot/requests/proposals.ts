@@ -1,5 +1,5 @@
 /**
- * Makes the entries that a slot's leader proposes: the waiting writes in one stamped entry, or an empty entry that only advances slot time.
+ * Makes the entries that a slot's leader proposes: the queued writes in one stamped entry, or an empty entry that only advances slot time.
  * The empty one is needed when keys have expired and no write comes, or more have expired than a write's entry may remove.
  *
  * Invariants: a write is refused, or put back, or stands in exactly one entry; slot time is stamped when the entry is made.
@@ -10,9 +10,9 @@ import { argumentsOf, bytesOfGroup, ENTRY_HEAD_BYTES_MAX, encodeEntry } from '..
 import { type Group, stepGroup } from '../model/group.js';
 import type { Step } from '../model/steps.js';
 import type { ClockEntries } from '../state/due-keys.js';
-import type { TakenWrite } from './request.js';
 import type { Requests } from './requests.js';
 import type { ServedSlot } from './served-slot.js';
+import type { TakenWrite } from './taken.js';
 
 /**
  * An entry takes no further command once it has this many arguments. Its commands are answered when all of it is applied, and that time
@@ -33,7 +33,7 @@ export class Proposals<R> implements ClockEntries {
   ) {}
 
   get wanted(): boolean {
-    return this.requests.waitingCount > 0 || this.clockWanted;
+    return this.requests.queuedCount > 0 || this.clockWanted;
   }
 
   wantClock(): void {
@@ -65,9 +65,8 @@ export class Proposals<R> implements ClockEntries {
     this.sweepIndex = 0;
   }
 
-  /** `mayBe`: whether the leader may propose yet. */
-  proposeAll(mayBe: boolean): void {
-    if (!mayBe || (this.sweepIndex === Number.POSITIVE_INFINITY && !this.propose([]))) return;
+  proposeAll(): void {
+    if (this.sweepIndex === Number.POSITIVE_INFINITY && !this.propose([])) return;
     while (this.wanted && this.propose(this.takeBatch()));
   }
 
@@ -75,7 +74,7 @@ export class Proposals<R> implements ClockEntries {
     const { entryBytesTarget, raft } = this.slot.settings;
     let bytes = ENTRY_HEAD_BYTES_MAX;
     let argumentCount = 0;
-    return this.requests.takeWaiting(({ group }) => {
+    return this.requests.takeQueued(({ group }) => {
       const more = bytesOfGroup(group);
       const isFull = bytes >= entryBytesTarget || argumentCount >= ENTRY_ARGUMENTS_TARGET;
       // Stay within Raft's limit: a large command must not get the others of its entry refused.
@@ -131,8 +130,8 @@ export class Proposals<R> implements ClockEntries {
 
   /** Refuses the transactions of which a watched key or field has expired by `timeMs`, and returns the other writes. */
   private withoutLate(writes: readonly TakenWrite<R>[], timeMs: number): readonly TakenWrite<R>[] {
-    const isLate = ({ request }: TakenWrite<R>): boolean =>
-      request.untilStampMs !== undefined && request.untilStampMs <= timeMs;
+    const isLate = ({ untilStampMs }: TakenWrite<R>): boolean =>
+      untilStampMs !== undefined && untilStampMs <= timeMs;
     if (!writes.some(isLate)) return writes;
     this.requests.refuseWrites(writes.filter(isLate), 'touched');
     return writes.filter((write) => !isLate(write));

@@ -7,56 +7,29 @@
  * led all the while.
  */
 import { type Random, seededRandom } from '../../random.js';
-import type { EntryRun } from '../apply/apply.js';
+import type { EntryRun, RunHost } from '../apply/apply.js';
 import type { CommandGroup, Group } from '../model/group.js';
-import type { StateMachine } from '../model/machine.js';
-import type { SlotClock } from '../model/stamp.js';
 import { NeedsLog, PageFault, type PageNeed, type ReadContext, type ScriptUser } from '../model/txn.js';
-import type { Loader } from '../state/loader.js';
-import type { PoolFigures } from '../state/pool-figures.js';
 import { RangeCache, type RunRanges } from '../state/ranges.js';
-import type { SlotState } from '../state/state.js';
+import type { KeyReaders } from '../state/readers.js';
 import { TrialTxn } from '../state/trial-txn.js';
 import { ReadView } from '../state/view.js';
-import type { SlotRequest, TakenRead } from './request.js';
+import type { LockQueue } from './lock-queue.js';
 import type { Requests } from './requests.js';
-
-export interface ReadsHost {
-  /** Wakes the slot, because a read can go on. */
-  wake(): void;
-  /** Asks for a clock entry: a read met a key that has expired and is not removed yet. False on a follower, which can't log one. */
-  wantClock(): boolean;
-  /** Whether a unit over several slots has locked keys of the read since it was taken, so that it must not run. */
-  isLate(request: SlotRequest<unknown>): boolean;
-  /** A seed for a read's random numbers. */
-  seed(): number;
-  /** Whether the lease holds by the clock as it is now. */
-  leaseHolds(): boolean;
-  /** Whether this turn of the event loop is used up. */
-  isTurnSpent(): boolean;
-  /** Continues in the next turn, after the other slots. */
-  wakeLast(): void;
-  /** Keeps the group awake: reads that are answered at once cause no other activity. */
-  inUse(): void;
-  /** A read that needs more bytes loaded than this is refused. */
-  readonly readBytesMax: number;
-  readonly figures: Pick<PoolFigures, 'readsRefused' | 'keysFound' | 'keysMissed'>;
-}
+import type { ServedSlot } from './served-slot.js';
+import type { TakenRead, TakenWrite } from './taken.js';
 
 const NO_RANGES: RunRanges = new RangeCache();
-/** Shortest time between two calls of `inUse`. */
+/** Reads that are answered at once cause no other activity, so they keep the Raft group awake: once in this time. */
 const IN_USE_MS = 100;
 
 export class Reads<R> {
   private saidInUseAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(
+    private readonly slot: ServedSlot<R>,
     private readonly requests: Requests<R>,
-    private readonly state: SlotState,
-    private readonly clock: SlotClock,
-    private readonly machine: StateMachine<R>,
-    private readonly loader: Loader,
-    private readonly host: ReadsHost,
+    private readonly lockQueue: LockQueue<R>,
   ) {}
 
   /**
@@ -64,7 +37,7 @@ export class Reads<R> {
    * entries are applied. undefined if the read must wait: then nothing has happened, and the caller has to queue it.
    */
   now(group: Group): readonly R[] | undefined {
-    const nowMs = this.clock.latelyMs();
+    const nowMs = this.slot.clock.latelyMs();
     try {
       const replies = this.repliesTo(group, nowMs, NO_RANGES, { seed: undefined });
       return this.stillLeads(nowMs) ? replies : undefined;
@@ -74,13 +47,13 @@ export class Reads<R> {
   }
 
   /** Like `now`, for a write of one command that may turn out to change nothing. Throws NeedsLog if it would change something. */
-  tried({ commands, users }: CommandGroup, rules: number): readonly R[] | undefined {
-    const nowMs = this.clock.nowMs();
+  tried({ commands, users }: CommandGroup): readonly R[] | undefined {
+    const nowMs = this.slot.clock.nowMs();
     try {
-      const txn = new TrialTxn(this.state, nowMs, NO_RANGES, this.clock.lastStampMs);
-      const { random } = new ReadRules(this.host, { seed: undefined }, nowMs, 0, undefined);
-      const context = { nowMs, random, index: 0, rules, user: users?.[0] };
-      const { reply } = this.machine.apply(txn, commands[0]!, context);
+      const txn = new TrialTxn(this.slot.state, nowMs, NO_RANGES, this.slot.clock.lastStampMs);
+      const { random } = new ReadRules(this.slot.env.random, { seed: undefined }, nowMs, 0, undefined);
+      const context = { nowMs, random, index: 0, rules: this.slot.peers.featureLevel(), user: users?.[0] };
+      const { reply } = this.slot.machine.apply(txn, commands[0]!, context);
       return this.stillLeads(nowMs) ? [reply] : undefined;
     } catch (thrown) {
       return lacking(thrown);
@@ -89,41 +62,46 @@ export class Reads<R> {
 
   /** Checks the lease after a read has run, not before: the process may have been paused in between. */
   private stillLeads(nowMs: number): boolean {
-    if (!this.host.leaseHolds()) return false;
+    if (!this.leaseHolds()) return false;
     this.sayInUse(nowMs);
     return true;
+  }
+
+  /** Whether the lease holds by the clock as it is now. */
+  private leaseHolds(): boolean {
+    return this.slot.raft.leaseHolds(this.slot.env.monotonicMs());
   }
 
   private sayInUse(nowMs: number): void {
     if (nowMs - this.saidInUseAtMs < IN_USE_MS) return;
     this.saidInUseAtMs = nowMs;
-    this.host.inUse();
+    this.slot.wakeGroup();
   }
 
   /** Runs the reads that may run on a state applied up to `appliedIndex`, until the turn of the event loop is used up. */
   serve(appliedIndex: number): void {
     if (!this.requests.hasReadyReads) return;
-    const runnable = this.requests.takeRunnable(appliedIndex, this.clock.lastStampMs);
+    const runnable = this.requests.takeRunnable(appliedIndex, this.slot.clock.lastStampMs);
     let at = 0;
     while (at < runnable.length) {
       this.run(runnable[at++]!);
-      if (at < runnable.length && this.host.isTurnSpent()) break;
+      if (at < runnable.length && this.slot.isTurnSpent()) break;
     }
     if (at === runnable.length) return;
     this.requests.putBackReads(runnable.slice(at));
-    this.host.wakeLast();
+    this.slot.wakeLast();
   }
 
   /**
-   * Runs a read between two commands of an entry (placed-reads.ts). Throws PageFault if memory lacks something: the entry then waits for
+   * Runs a read between two commands of an entry (`PlacedReads`). Throws PageFault if memory lacks something: the entry then waits for
    * the load, and this is called again.
    */
   runAtItsPlace(read: TakenRead<R>, run: EntryRun<R>, isCommitted: boolean): void {
     const { timeMs } = run.entry;
-    if (this.loader.bytesFor(run) > this.host.readBytesMax) return this.refuse(read);
-    if (this.host.isLate(read.request)) return this.askAnew(read);
+    if (this.slot.loader.bytesFor(run) > this.slot.settings.readBytesMax) return this.refuse(read);
+    if (this.lockQueue.isLate(read.request)) return this.askAnew(read);
     const replies = this.repliesTo(read.request.group, timeMs, run.ranges, read, timeMs);
-    const isFresh = isCommitted || this.host.leaseHolds();
+    const isFresh = isCommitted || this.leaseHolds();
     this.requests.settleRead(
       read,
       isFresh ? { kind: 'done', replies } : { kind: 'refused', why: 'notLeader' },
@@ -132,11 +110,11 @@ export class Reads<R> {
 
   private run(read: TakenRead<R>): void {
     if (read.seen !== undefined) return this.requests.settleRead(read, { kind: 'done', replies: read.seen });
-    if (this.host.isLate(read.request)) return this.askAnew(read);
-    read.nowMs ??= this.clock.nowMs();
+    if (this.lockQueue.isLate(read.request)) return this.askAnew(read);
+    read.nowMs ??= this.slot.clock.nowMs();
     try {
       const replies = this.repliesTo(read.request.group, read.nowMs, read.ranges ?? NO_RANGES, read);
-      if (read.leased && !this.host.leaseHolds()) this.confirm(read, replies);
+      if (read.leased && !this.leaseHolds()) this.confirm(read, replies);
       else this.requests.settleRead(read, { kind: 'done', replies });
     } catch (thrown) {
       if (!(thrown instanceof PageFault)) throw thrown;
@@ -150,18 +128,18 @@ export class Reads<R> {
     nowMs: number,
     ranges: RunRanges,
     seeded: Pick<TakenRead<R>, 'seed'>,
-    stampedMs = this.clock.lastStampMs,
+    stampedMs = this.slot.clock.lastStampMs,
   ): readonly R[] {
-    const view = new ReadView(this.state, nowMs, ranges, stampedMs);
+    const view = new ReadView(this.slot.state, nowMs, ranges, stampedMs);
     const replies: R[] = [];
-    if (group.kind === 'step') replies.push(this.machine.readStep(view, group.step));
+    if (group.kind === 'step') replies.push(this.slot.machine.readStep(view, group.step));
     else
       for (const argv of group.commands) {
         const at = replies.length;
-        const rules = new ReadRules(this.host, seeded, nowMs, at, group.users?.[at]);
-        replies.push(this.machine.read(view, argv, rules));
+        const rules = new ReadRules(this.slot.env.random, seeded, nowMs, at, group.users?.[at]);
+        replies.push(this.slot.machine.read(view, argv, rules));
       }
-    const { figures } = this.host;
+    const { figures } = this.slot.shared;
     figures.keysFound += view.found;
     figures.keysMissed += view.missed;
     return replies;
@@ -175,36 +153,61 @@ export class Reads<R> {
   private confirm(read: TakenRead<R>, seen: readonly R[]): void {
     read.seen = seen;
     this.requests.askAgain(read);
-    this.host.wake();
+    this.slot.wake();
   }
 
   private faulted(read: TakenRead<R>, needs: readonly PageNeed[]): void {
     for (const need of needs) {
       if (need.kind !== 'clock') continue;
-      if (!this.host.wantClock())
+      if (!this.slot.serving.dueKeys.wantClock())
         return this.requests.settleRead(read, { kind: 'refused', why: 'notLeader' });
       read.untilStampMs = need.untilMs;
-      this.requests.again(read);
+      this.requests.runAgain(read);
       return;
     }
     this.requests.loading(read);
-    read.release = () => this.loader.ended(read);
     read.ranges ??= new RangeCache();
-    void this.loader.loadInTurn(needs, read.ranges, read).then(() => {
+    void this.slot.loader.loadInTurn(needs, read.ranges, read).then(() => {
       // The read was answered while it waited for the load, so only this call can release what was loaded for it.
-      if (read.settled) return this.loader.ended(read);
+      if (read.state === 'answered') return this.slot.loader.ended(read);
       // A finished load is progress: it postpones time-outs, though no request is answered yet.
-      this.requests.moved();
-      if (this.loader.bytesFor(read) > this.host.readBytesMax) this.refuse(read);
-      else this.requests.again(read);
-      this.host.wake();
+      this.requests.madeProgress();
+      if (this.slot.loader.bytesFor(read) > this.slot.settings.readBytesMax) this.refuse(read);
+      else this.requests.runAgain(read);
+      this.slot.wake();
     });
   }
 
   /** Refuses a read whose reply would be too large to send, and costly to hold in memory. */
   private refuse(read: TakenRead<R>): void {
-    this.host.figures.readsRefused++;
+    this.slot.shared.figures.readsRefused++;
     this.requests.settleRead(read, { kind: 'refused', why: 'replyTooLarge' });
+  }
+}
+
+/**
+ * Runs reads at their place in the log: right before a write that the same session sent after them.
+ *
+ * Otherwise a client that pipelines reads and writes would wait for a round of the log at each change between them. The place is as good as
+ * a read index: the write was proposed after the read arrived, in the same term. So every write that was answered before the read arrived
+ * precedes it in the log, and no other leader can have answered anything in between. This holds once the write is committed. The leader of
+ * an async group applies earlier, and therefore checks its lease.
+ */
+export class PlacedReads<R> implements RunHost<R> {
+  constructor(
+    /** The entry's writes, one for each group of commands. */
+    private readonly writes: readonly TakenWrite<R>[],
+    private readonly reads: Reads<R>,
+    /** Whether the entry is known to be committed. */
+    private readonly isCommitted: boolean,
+    private readonly readers: Pick<KeyReaders, 'writer'>,
+  ) {}
+
+  before(run: EntryRun<R>, group: number): void {
+    const write = this.writes[group]!;
+    this.readers.writer = write.request.session;
+    run.writer = write.request.session;
+    for (const read of write.lane.openBefore(write)) this.reads.runAtItsPlace(read, run, this.isCommitted);
   }
 }
 
@@ -217,7 +220,7 @@ class ReadRules implements ReadContext {
   private dice: Random | undefined;
 
   constructor(
-    private readonly host: Pick<ReadsHost, 'seed'>,
+    private readonly seeds: Random,
     private readonly read: Pick<TakenRead<unknown>, 'seed'>,
     readonly nowMs: number,
     private readonly position: number,
@@ -225,7 +228,7 @@ class ReadRules implements ReadContext {
   ) {}
 
   get random(): Random {
-    this.read.seed ??= this.host.seed();
+    this.read.seed ??= this.seeds.u32();
     this.dice ??= seededRandom(this.read.seed, this.position);
     return this.dice;
   }

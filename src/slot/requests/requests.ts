@@ -1,118 +1,133 @@
 /**
- * The requests that a slot's leader has taken and not yet answered, and the order among them.
+ * The requests that have passed a slot's locks and are not answered yet: a list for each state (taken.ts), and the events that move a
+ * request from one to the next. Different sessions don't wait for each other.
  *
- * One session's (one client connection's) commands run in the order sent (lanes.ts). Different sessions don't wait for each other.
- *
- * A write is `waiting` (in no entry yet: may still be refused) or `pending` (in an entry that was appended: from then on its
- * outcome is what the log says at that index, or unknown). A read is `asking` until a read index is known, then `ready`, or parked on
- * its lane until the writes before it are settled.
- *
- * A time-out counts only while the queue makes no progress (stall-timeout.ts).
+ * Once a write is logged, its outcome is what the log says at that index, or unknown. A time-out counts only while the slot makes no
+ * progress (stall-timeout.ts).
+ * Left out: which list a request enters, and when (admission.ts); making entries (proposals.ts); running reads (reads.ts).
  */
+import { invariant } from '../../assert.js';
+import { ChurnMap } from '../../churn-map.js';
 import type { LogPlace } from '../apply/applier.js';
 import type { Group } from '../model/group.js';
-import { admissible, holds, Lanes, openReads } from './lanes.js';
-import { PendingEntries } from './pending.js';
-import { ReadQueue } from './read-queue.js';
-import type {
-  Lane,
-  Outcome,
-  PendingEntry,
-  RefusalReason,
-  RequestsHost,
-  SlotRequest,
-  TakenRead,
-  TakenWrite,
-} from './request.js';
+import type { Outcome, RefusalReason, SlotRequest } from './request.js';
+import type { ServedSlot } from './served-slot.js';
 import { StallTimeout } from './stall-timeout.js';
+import { type Lane, Lanes, type Taken, type TakenRead, type TakenWrite } from './taken.js';
+
+/** The two events here that let other requests go on (admission.ts). */
+export interface RequestsListener<R> {
+  /** The writes are appended to the log. Every request admitted from now on follows them. */
+  logged(writes: readonly TakenWrite<R>[]): void;
+  /** A read is answered whose lane holds requests back. */
+  readAnswered(lane: Lane<R>): void;
+}
+
+/** Writes that stand in one entry of this leader. */
+interface LoggedEntry<R> extends LogPlace {
+  readonly writes: readonly TakenWrite<R>[];
+}
 
 export class Requests<R> {
-  private readonly lanes = new Lanes<R>();
-  private waiting: TakenWrite<R>[] = [];
-  private readonly pending = new PendingEntries<PendingEntry<R>>();
-  private readonly reads = new ReadQueue<R>();
-  private count = 0;
-  private closed = false;
+  readonly lanes = new Lanes<R>();
+  private queued: TakenWrite<R>[] = [];
+  /** In the order of the log. Entries come and go at its ends, and a map would burden the garbage collector (see `Lanes`). */
+  private readonly logged: LoggedEntry<R>[] = [];
+  private asking: TakenRead<R>[] = [];
+  /** The reads of each round in flight. */
+  private readonly asked = new ChurnMap<number, TakenRead<R>[]>();
+  private ready: TakenRead<R>[] = [];
+  /** Number of requests here, those that lanes hold back included. */
+  outstanding = 0;
   /** `expire` has nothing to do before this time. */
   nextDeadlineMs = Number.POSITIVE_INFINITY;
   private readonly timeout: StallTimeout;
 
-  constructor(private readonly host: RequestsHost<R>) {
-    this.timeout = new StallTimeout(host.nowMs, host.timeoutMs);
+  constructor(
+    private readonly slot: ServedSlot<R>,
+    private readonly admission: RequestsListener<R>,
+  ) {
+    this.timeout = new StallTimeout(() => slot.env.monotonicMs(), slot.settings.requestTimeoutMs);
   }
 
-  get waitingCount(): number {
-    return this.waiting.length;
+  /** Counts a request in, and gives it its session's lane. */
+  take(taken: Taken<R>): Lane<R> {
+    this.outstanding++;
+    taken.lane = this.lanes.of(taken.request.session);
+    return taken.lane;
   }
 
-  get pendingEntries(): number {
-    return this.pending.size;
+  /** Counts requests out that their lane had held back, and that go to the lock queue again. */
+  giveBack(held: readonly Taken<R>[]): void {
+    this.outstanding -= held.length;
   }
 
-  get readRoundsOut(): number {
-    return this.reads.roundsOut;
+  /** Answers a request that was counted in. */
+  answer(taken: Taken<R>, outcome: Outcome<R>): void {
+    if (taken.state === 'answered') return;
+    this.outstanding--;
+    taken.answer(outcome);
   }
 
-  get hasReadsToAsk(): boolean {
-    return this.reads.wantsIndex;
+  // The way of a write.
+
+  queueWrite(write: TakenWrite<R>): void {
+    write.moveTo('queued');
+    write.writesBefore = write.lane.writesTaken++;
+    this.queued.push(write);
   }
 
-  get hasReadyReads(): boolean {
-    return this.reads.hasReady;
+  get queuedCount(): number {
+    return this.queued.length;
   }
 
-  /** Requests taken and not answered. */
-  get outstanding(): number {
-    return this.count;
+  get loggedEntries(): number {
+    return this.logged.length;
   }
-
-  take(request: SlotRequest<R>): void {
-    this.count++;
-    const lane = this.lanes.of(request.session);
-    if (holds(lane) || !admissible(lane, request)) {
-      lane.held ??= [];
-      lane.held.push(request);
-    } else {
-      this.admit(lane, request);
-    }
-  }
-
-  /** Whether the session has requests under way here. */
-  readonly hasOf = (session: string): boolean => this.lanes.hasOf(session);
 
   /** Takes writes off the head of the queue, for one entry; `fits` says when it is full. */
-  takeWaiting(fits: (request: SlotRequest<R>) => boolean): TakenWrite<R>[] {
+  takeQueued(fits: (request: SlotRequest<R>) => boolean): TakenWrite<R>[] {
     let count = 0;
-    while (count < this.waiting.length && fits(this.waiting[count]!.request)) count++;
-    return this.waiting.splice(0, count);
+    while (count < this.queued.length && fits(this.queued[count]!.request)) count++;
+    return this.queued.splice(0, count);
   }
 
-  /** Puts back writes from `takeWaiting` that could not be appended now. */
+  /** Puts back writes from `takeQueued` that could not be appended now. */
   putBack(writes: readonly TakenWrite<R>[]): void {
-    this.waiting = [...writes, ...this.waiting];
+    this.queued = [...writes, ...this.queued];
+  }
+
+  refuseWrites(writes: readonly TakenWrite<R>[], why: RefusalReason): void {
+    for (const write of writes) this.settleWrite(write, { kind: 'refused', why });
   }
 
   appended(index: number, term: number, writes: readonly TakenWrite<R>[]): void {
-    this.giveUp(index);
-    this.pending.put({ index, term, writes });
-    this.host.logged(writes);
-  }
-
-  /** Records progress, which postpones time-outs. Skipped while no request waits, as is usual on a follower. */
-  moved(): void {
-    if (this.count > 0) this.timeout.moved();
+    for (const write of writes) write.moveTo('logged');
+    // An entry of an earlier term at this index was cut off this log, but may survive on other members.
+    const replaced = this.takeLogged(index);
+    if (replaced !== undefined) this.giveUp(replaced);
+    // Those with higher indexes stay until their indexes are appended again, or applied.
+    const before = this.logged.findLastIndex((entry) => entry.index < index);
+    this.logged.splice(before + 1, 0, { index, term, writes });
+    this.admission.logged(writes);
   }
 
   /** The writes of an entry that this replica proposed, one for each of its groups; undefined for another leader's entry. */
   writesOf({ index, term }: LogPlace): readonly TakenWrite<R>[] | undefined {
-    const entry = this.pending.find(index);
+    const entry = this.logged.find((one) => one.index === index);
     return entry?.term === term ? entry.writes : undefined;
   }
 
-  /** Called when an entry is applied. Writes pending at its index get the replies, or `unknown` if they were appended in another term. */
+  /** What the writes that are logged or queued will do, in their order. */
+  unapplied(): readonly Group[] {
+    const logged = this.logged.flatMap(({ writes }) => writes);
+    return [...logged, ...this.queued].map(({ request }) => request.group);
+  }
+
+  /** Called when an entry is applied. The writes at its index get the replies, or `unknown` if they were appended in another term. */
   applied(index: number, term: number, replies: readonly (readonly R[])[]): void {
-    this.moved();
-    const entry = this.pending.take(index);
+    this.madeProgress();
+    const entry = this.takeLogged(index);
     if (entry === undefined) return;
     const at = { index, term };
     entry.writes.forEach((write, i) => {
@@ -122,209 +137,212 @@ export class Requests<R> {
     });
   }
 
-  /** Called when a snapshot has replaced the entries up to `index`: the outcome of writes pending there is unknown. */
+  /** Called when a snapshot has replaced the entries up to `index`: the outcome of their writes is unknown. */
   passed(index: number): void {
-    for (const entry of this.pending.takeUpTo(index)) this.unknown(entry);
+    const count = this.logged.findLastIndex((entry) => entry.index <= index) + 1;
+    for (const entry of this.logged.splice(0, count)) this.giveUp(entry);
   }
 
-  refuseWrites(writes: readonly TakenWrite<R>[], why: RefusalReason): void {
-    for (const write of writes) this.settleWrite(write, { kind: 'refused', why });
+  private takeLogged(index: number): LoggedEntry<R> | undefined {
+    const { logged } = this;
+    if (logged[0]?.index === index) return logged.shift();
+    const at = logged.findIndex((entry) => entry.index === index);
+    return at < 0 ? undefined : logged.splice(at, 1)[0];
   }
 
-  /** Refuses all requests that are in no entry, as when leadership is lost. Pending writes stay until the log or their deadline decides. */
-  refuseOpen(why: RefusalReason = 'notLeader'): void {
-    const { waiting } = this;
-    const reads = new Set([...this.unanswered(), ...this.lanes.loading()]);
-    const held = this.lanes.takeHeld();
-    this.waiting = [];
-    this.reads.clear();
-    const refusal: Outcome<R> = { kind: 'refused', why };
-    for (const write of waiting) this.answerWrite(write, refusal);
-    for (const read of reads) {
-      read.settled = true;
-      read.release?.();
-      this.answer(read.request, refusal);
+  private giveUp({ writes }: LoggedEntry<R>): void {
+    for (const write of writes) this.settleWrite(write, { kind: 'unknown' });
+  }
+
+  /** Ends a write, which its deadline may have answered before. The reads that were parked behind it may run. */
+  private settleWrite(write: TakenWrite<R>, outcome: Outcome<R>): void {
+    const { lane } = write;
+    lane.writesSettled++;
+    this.answer(write, outcome);
+    if (lane.readsOut === 0) return;
+    for (const read of lane.openReads()) {
+      if (read.writesBefore > lane.writesSettled) return;
+      if (read.state === 'parked') this.makeReady(read);
     }
-    for (const request of held) this.answer(request, refusal);
   }
 
-  /** Answers all requests with what is known, since nothing more will be learned here. */
-  close(): void {
-    this.closed = true;
-    this.refuseOpen();
-    this.passed(Number.POSITIVE_INFINITY);
+  // The way of a read.
+
+  queueRead(read: TakenRead<R>, isBarrier: boolean): void {
+    read.writesBefore = read.lane.writesTaken;
+    read.lane.addRead(read);
+    if (isBarrier) this.makeBarrier(read);
+    this.ask(read);
+  }
+
+  /** Whether reads wait for a round, and another round may begin. */
+  get wantsReadIndex(): boolean {
+    return this.asking.length > 0 && this.asked.size < this.slot.settings.readRoundsMax;
   }
 
   /** Assigns all reads that arrived since the last read-index round to the round `context`. */
   askFor(context: number): void {
-    this.reads.askFor(context);
+    const reads = this.asking.filter(isOpen);
+    for (const read of reads) read.moveTo('asked');
+    this.asked.set(context, reads);
+    this.asking = [];
   }
 
   readIndexKnown(context: number, index: number, leased: boolean): void {
-    for (const read of this.reads.takeAsked(context)) {
+    for (const read of this.takeAsked(context)) {
       read.index = index;
       read.leased = leased;
-      this.reads.mayRun(read);
+      if (read.lane.writesSettled < read.writesBefore) read.moveTo('parked');
+      else this.makeReady(read);
     }
   }
 
   readIndexRefused(context: number): void {
-    for (const read of this.reads.takeAsked(context)) {
-      this.settleRead(read, { kind: 'refused', why: 'notLeader' });
-    }
+    for (const read of this.takeAsked(context)) this.settleRead(read, NOT_LEADER);
+  }
+
+  get hasReadyReads(): boolean {
+    return this.ready.length > 0;
   }
 
   /** Removes and returns the reads that may run on a state applied up to `applied`, whose newest stamp is `stampMs`. */
   takeRunnable(applied: number, stampMs: number): TakenRead<R>[] {
-    return this.reads.takeRunnable(applied, stampMs);
+    const runnable: TakenRead<R>[] = [];
+    const later: TakenRead<R>[] = [];
+    for (const read of this.ready)
+      if (isOpen(read)) (read.index <= applied && read.untilStampMs <= stampMs ? runnable : later).push(read);
+    this.ready = later;
+    return runnable;
   }
 
-  /** Puts back reads that takeRunnable took: they come first the next time. */
+  /** Puts back reads that `takeRunnable` took: they come first the next time. */
   putBackReads(reads: readonly TakenRead<R>[]): void {
-    this.reads.putBack(reads);
+    this.ready = [...reads, ...this.ready];
   }
 
   /** Makes a read that waits for the disk a barrier: otherwise the entry of the session's next write would wait for it, and the whole slot, too. */
   loading(read: TakenRead<R>): void {
-    if (read.isBarrier) return;
-    read.isBarrier = true;
-    read.lane.barriers++;
+    if (!isOpen(read)) return;
+    read.moveTo('loading');
+    if (!read.isBarrier) this.makeBarrier(read);
   }
 
   /** Queues a read that could not finish for another run. */
-  again(read: TakenRead<R>): void {
-    if (read.settled) return;
-    this.watch(read.request);
-    if (this.closed) this.settleRead(read, { kind: 'refused', why: 'notLeader' });
-    else this.reads.mayRun(read);
+  runAgain(read: TakenRead<R>): void {
+    if (this.mayWaitAgain(read)) this.makeReady(read);
   }
 
   /** Queues a read for a new read index, because the lease under which it got the first has ended. */
   askAgain(read: TakenRead<R>): void {
-    if (read.settled) return;
-    this.watch(read.request);
-    if (this.closed) this.settleRead(read, { kind: 'refused', why: 'notLeader' });
-    else this.reads.ask(read);
+    if (this.mayWaitAgain(read)) this.ask(read);
   }
 
   settleRead(read: TakenRead<R>, outcome: Outcome<R>): void {
-    if (read.settled) return;
-    read.settled = true;
-    if (outcome.kind === 'done') this.moved();
-    read.lane.readsOut--;
-    if (read.isBarrier) read.lane.barriers--;
-    read.release?.();
-    this.answer(read.request, outcome);
-    this.release(read.lane);
+    if (!isOpen(read)) return;
+    if (outcome.kind === 'done') this.madeProgress();
+    const { lane } = read;
+    lane.readsOut--;
+    if (read.isBarrier) lane.barriers--;
+    if (read.ranges !== undefined) this.slot.loader.ended(read);
+    this.answer(read, outcome);
+    if (lane.held.length > 0) this.admission.readAnswered(lane);
   }
 
-  /** Answers requests past their deadline with what is known of them. */
+  private makeBarrier(read: TakenRead<R>): void {
+    read.isBarrier = true;
+    read.lane.barriers++;
+  }
+
+  private ask(read: TakenRead<R>): void {
+    read.moveTo('asking');
+    this.asking.push(read);
+  }
+
+  /** Removes and returns the unanswered reads of a round that has succeeded or failed. */
+  private takeAsked(context: number): readonly TakenRead<R>[] {
+    const reads = this.asked.get(context) ?? [];
+    this.asked.delete(context);
+    return reads.filter(isOpen);
+  }
+
+  private makeReady(read: TakenRead<R>): void {
+    const { writesBefore, lane } = read;
+    if (lane.writesSettled < writesBefore)
+      invariant(false, "a read passes its session's write", { writesBefore, settled: lane.writesSettled });
+    read.moveTo('ready');
+    this.ready.push(read);
+  }
+
+  /** False for a read that is answered, also by this call: a closed slot gets no more turns. */
+  private mayWaitAgain(read: TakenRead<R>): boolean {
+    if (!isOpen(read)) return false;
+    this.watchDeadline(read);
+    if (this.slot.isClosed) this.settleRead(read, NOT_LEADER);
+    return isOpen(read);
+  }
+
+  // The ends that all requests may come to.
+
+  /** Makes `expire` run by the deadline of a request that is being queued. */
+  watchDeadline({ request }: Taken<R>): void {
+    this.nextDeadlineMs = Math.min(this.nextDeadlineMs, request.deadlineMs);
+  }
+
+  /** Postpones time-outs. Skipped while no request waits, as is usual on a follower. */
+  madeProgress(): void {
+    if (this.outstanding > 0) this.timeout.moved();
+  }
+
+  /** Answers requests past their deadline with what is known of them. A read that is loading is left to the end of its load. */
   expire(nowMs: number): void {
     if (nowMs < this.nextDeadlineMs) return;
     this.nextDeadlineMs = Number.POSITIVE_INFINITY;
-    const late = ({ deadlineMs }: SlotRequest<R>): boolean => {
-      const limitMs = this.timeout.limitMs(deadlineMs);
+    const isLate = ({ request }: Taken<R>): boolean => {
+      const limitMs = this.timeout.limitMs(request.deadlineMs);
       if (limitMs > nowMs) this.nextDeadlineMs = Math.min(this.nextDeadlineMs, limitMs);
       return limitMs <= nowMs;
     };
-    const lateWaiting = this.waiting.filter((write) => late(write.request));
-    this.waiting = this.waiting.filter((write) => !late(write.request));
-    this.refuseWrites(lateWaiting, 'timeout');
-    for (const entry of this.pending) {
-      for (const write of entry.writes) if (late(write.request)) this.answerWrite(write, { kind: 'unknown' });
-    }
-    const lateReads = this.unanswered().filter((read) => late(read.request));
+    const lateWrites = this.queued.filter(isLate);
+    this.queued = this.queued.filter((write) => !isLate(write));
+    this.refuseWrites(lateWrites, 'timeout');
+    for (const { writes } of this.logged)
+      for (const write of writes) if (isLate(write)) this.answer(write, { kind: 'unknown' });
+    const lateReads = this.waitingReads().filter(isLate);
     for (const read of lateReads) this.settleRead(read, { kind: 'refused', why: 'timeout' });
   }
 
-  private unanswered(): TakenRead<R>[] {
-    return [...this.reads.unanswered(), ...this.lanes.parked()];
+  /** Refuses all requests that are in no entry, as when leadership is lost. Logged writes stay until the log or their deadline decides. */
+  refuseOpen(why: RefusalReason = 'notLeader'): void {
+    const { queued } = this;
+    // Barriers may be loading. When the load ends, the state may have been replaced by one without their keys.
+    const reads = [...this.waitingReads(), ...this.lanes.openReads().filter(({ isBarrier }) => isBarrier)];
+    const held = this.lanes.takeHeld();
+    this.queued = [];
+    this.asking = [];
+    this.asked.clear();
+    this.ready = [];
+    const refusal: Outcome<R> = { kind: 'refused', why };
+    for (const write of queued) this.answer(write, refusal);
+    for (const read of reads) this.settleRead(read, refusal);
+    for (const taken of held) this.answer(taken, refusal);
   }
 
-  /** Makes `expire` run by the deadline of a request that is being queued. */
-  private watch({ deadlineMs }: SlotRequest<R>): void {
-    this.nextDeadlineMs = Math.min(this.nextDeadlineMs, deadlineMs);
+  /** Answers all requests with what is known, since nothing more will be learned here. */
+  close(): void {
+    this.refuseOpen();
+    this.passed(Number.POSITIVE_INFINITY);
   }
 
-  private admit(lane: Lane<R>, request: SlotRequest<R>): void {
-    this.watch(request);
-    if (request.kind === 'write') return this.admitWrite(lane, request);
-    const read: TakenRead<R> = {
-      request,
-      lane,
-      afterWrites: lane.writesTaken,
-      settled: false,
-      isBarrier: this.host.seesSlot(request.group),
-      isParked: false,
-      index: 0,
-      leased: false,
-      nowMs: undefined,
-      release: undefined,
-      untilStampMs: 0,
-      ranges: undefined,
-      seed: undefined,
-    };
-    lane.readsOut++;
-    if (read.isBarrier) lane.barriers++;
-    openReads(lane);
-    lane.reads ??= [];
-    lane.reads.push(read);
-    this.reads.ask(read);
+  /** The unanswered reads, except those that are running or loading. */
+  private waitingReads(): TakenRead<R>[] {
+    const asked = [...this.asked].flatMap(([, reads]) => reads);
+    const parked = this.lanes.openReads().filter(({ state }) => state === 'parked');
+    return [...this.asking, ...asked, ...this.ready, ...parked].filter(isOpen);
   }
+}
 
-  private admitWrite(lane: Lane<R>, asked: SlotRequest<R>): void {
-    const request = this.host.unguarded(asked, this.unapplied);
-    if (request === undefined) return this.answer(asked, { kind: 'refused', why: 'touched' });
-    this.waiting.push({ request, lane, ordinal: ++lane.writesTaken, answered: false });
-  }
+const NOT_LEADER = { kind: 'refused', why: 'notLeader' } as const;
 
-  private readonly unapplied = (): readonly Group[] => {
-    const pending = [...this.pending].flatMap(({ writes }) => writes);
-    return [...pending, ...this.waiting].map(({ request }) => request.group);
-  };
-
-  /** Gives up writes that an earlier term left pending at `index`: their entry was cut off this log, but may survive on other members. */
-  private giveUp(index: number): void {
-    const entry = this.pending.take(index);
-    if (entry !== undefined) this.unknown(entry);
-  }
-
-  private unknown(entry: PendingEntry<R>): void {
-    for (const write of entry.writes) this.settleWrite(write, { kind: 'unknown' });
-  }
-
-  private settleWrite(write: TakenWrite<R>, outcome: Outcome<R>): void {
-    write.lane.writesSettled++;
-    this.answerWrite(write, outcome);
-    this.reads.unpark(write.lane);
-    this.release(write.lane);
-  }
-
-  private answerWrite(write: TakenWrite<R>, outcome: Outcome<R>): void {
-    if (write.answered) return;
-    write.answered = true;
-    this.answer(write.request, outcome);
-  }
-
-  private answer(request: SlotRequest<R>, outcome: Outcome<R>): void {
-    this.count--;
-    request.done(outcome);
-  }
-
-  /** Returns held requests to the lock queue, in order, because a unit over several slots has locked a key of the first. */
-  private handBack(held: readonly SlotRequest<R>[]): void {
-    this.count -= held.length;
-    for (const request of held) this.host.comeAgain(request);
-  }
-
-  /** Admits the requests that the lane held back, as far as they may go on now. */
-  private release(lane: Lane<R>): void {
-    if (!holds(lane)) return;
-    const before = this.waiting.length;
-    while (holds(lane) && admissible(lane, lane.held![0]!)) {
-      if (this.host.isLocked(lane.held![0]!)) this.handBack(lane.held!.splice(0));
-      else this.admit(lane, lane.held!.shift()!);
-    }
-    if (this.waiting.length > before) this.host.letIn();
-  }
+function isOpen<R>({ state }: TakenRead<R>): boolean {
+  return state !== 'answered';
 }

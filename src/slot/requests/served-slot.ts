@@ -6,7 +6,7 @@ import type { ReplicaDescriptor } from '../model/descriptor.js';
 import type { Group } from '../model/group.js';
 import type { StateMachine } from '../model/machine.js';
 import type { SlotClock } from '../model/stamp.js';
-import type { DuePace } from '../state/due-keys.js';
+import type { DueKeys, DuePace } from '../state/due-keys.js';
 import type { Loader } from '../state/loader.js';
 import type { PoolFigures } from '../state/pool-figures.js';
 import type { SlotState } from '../state/state.js';
@@ -40,7 +40,10 @@ export interface ServedSlot<R> {
   /** The last entry that is applied. */
   readonly applier: LogPlace;
   readonly reshaping: { holdsMisdirected(): boolean };
+  readonly serving: { readonly dueKeys: DueKeys };
   readonly isLeader: boolean;
+  /** Whether it leads and has applied all entries of earlier terms. Only then does it know every lock and every stamp. */
+  readonly isLeaderUpToDate: boolean;
   readonly isClosed: boolean;
   /** Whether a read may see the state now. */
   mayRead(): boolean;

@@ -71,10 +71,11 @@ export class Bounds {
 
 /** Last steps of units that this replica logged as a leader in the past, and still has to answer: `locks.ending` forgets them with the leadership. */
 function formerReleases(slot: NodeSlot): number {
-  return [...slot.requests['pending']]
+  return slot.requests['logged']
     .filter(({ term }) => !slot.isLeader || term !== slot.raft.term)
     .flatMap(({ writes }) => writes)
     .filter(
-      ({ answered, request: { group } }) => !answered && group.kind === 'step' && releasedBy(group.step),
+      ({ state, request: { group } }) =>
+        state === 'logged' && group.kind === 'step' && releasedBy(group.step),
     ).length;
 }

@@ -20,7 +20,7 @@ export function unrest(node: Node): readonly string[] {
   for (const slot of node.replicas.all) {
     const { groupId } = slot.descriptor;
     note(`requests of group ${groupId}`, slot.requests.outstanding);
-    note(`requests of group ${groupId} that wait for a lock`, slot['serving']['lockQueue'].size);
+    note(`requests of group ${groupId} that wait for a lock`, slot.admission.lockQueue.size);
     note(`locks in group ${groupId}`, [...slot.state.locks.unitsHere].length);
     note(`units that group ${groupId} keeps`, keptUnits(slot.state.internal).length);
     note(`entries of group ${groupId} to be applied`, queuedEntries(slot));

@@ -1,0 +1,39 @@
+/** A slot's admission by itself: its slot leads, has an empty state and a clock that stands, and gives no turns. The test moves the requests on. */
+import assert from 'node:assert/strict';
+import { Admission } from '../../src/slot/admission.js';
+import type { Argv } from '../../src/slot/model/machine.js';
+import type { ServedSlot } from '../../src/slot/requests/served-slot.js';
+import { noPoolFigures } from '../../src/slot/state/pool-figures.js';
+import { SlotState } from '../../src/slot/state/state.js';
+import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
+import { SETTINGS } from './group.js';
+
+export class StubSlot {
+  nowMs = 0;
+  leaseHolds = true;
+  isClosed = false;
+  /** The handler of all reads. */
+  read = (): string => '';
+  wakeToPropose = (): void => {};
+
+  readonly env = { monotonicMs: () => this.nowMs };
+  readonly machine = { keys: (argv: Argv) => argv.slice(1), read: () => this.read() };
+  readonly settings = { ...SETTINGS, requestTimeoutMs: 100, readRoundsMax: 100 };
+  readonly shared = { figures: noPoolFigures() };
+  readonly raft = { kind: 'leader', term: 1, leaseHolds: () => this.leaseHolds };
+  readonly clock = { lastStampMs: 0, nowMs: () => 0, latelyMs: () => 0 };
+  readonly state = new SlotState(new MemoryEngine(), () => 2, 1, undefined);
+  readonly isLeaderUpToDate = true;
+  readonly admission = new Admission(this as unknown as ServedSlot<string>, {
+    wakeClient: () => assert.fail('no client blocks'),
+    wakeAllClients: () => assert.fail('no client blocks'),
+  });
+
+  hasNoRoomFor(): boolean {
+    return false;
+  }
+
+  wake(): void {}
+
+  wakeGroup(): void {}
+}
