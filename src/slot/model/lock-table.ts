@@ -36,31 +36,44 @@ export class LockTable<Owner> {
   isInTheWay(name: string, mode: LockMode, isExempt: (owner: Owner) => boolean = () => false): boolean {
     const known = this.owners.get(name);
     if (known === undefined) return false;
-    const isHindrance = (owner: Owner): boolean => {
-      const conflicts = mode === 'exclusive' || this.locks.get(owner)!.get(name) === 'exclusive';
-      return conflicts && !isExempt(owner);
-    };
-    return known instanceof Holders ? [...known.all].some(isHindrance) : isHindrance(known);
+    if (!(known instanceof Holders))
+      return (mode === 'exclusive' || this.isExclusive(known, name)) && !isExempt(known);
+    for (const owner of mode === 'exclusive' ? known.all : known.exclusive) if (!isExempt(owner)) return true;
+    return false;
+  }
+
+  private isExclusive(owner: Owner, name: string): boolean {
+    return this.locks.get(owner)!.get(name) === 'exclusive';
   }
 
   private add(name: string, owner: Owner): void {
     const known = this.owners.get(name);
-    if (known === undefined) this.owners.set(name, owner);
-    else if (known instanceof Holders) known.all.add(owner);
-    else this.owners.set(name, new Holders([known, owner]));
+    if (known === undefined) return void this.owners.set(name, owner);
+    const holders =
+      known instanceof Holders ? known : new Holders<Owner>().add(known, this.isExclusive(known, name));
+    this.owners.set(name, holders.add(owner, this.isExclusive(owner, name)));
   }
 
   private remove(name: string, owner: Owner): void {
     const known = this.owners.get(name);
-    if (known instanceof Holders) known.all.delete(owner);
+    if (known instanceof Holders) known.delete(owner);
     if (!(known instanceof Holders) || known.all.size === 0) this.owners.delete(name);
   }
 }
 
 class Holders<Owner> {
-  readonly all: Set<Owner>;
+  readonly all = new Set<Owner>();
+  /** The owners that don't share the key: only these are in the way of a shared lock. */
+  readonly exclusive = new Set<Owner>();
 
-  constructor(owners: readonly Owner[]) {
-    this.all = new Set(owners);
+  add(owner: Owner, isExclusive: boolean): this {
+    this.all.add(owner);
+    if (isExclusive) this.exclusive.add(owner);
+    return this;
+  }
+
+  delete(owner: Owner): void {
+    this.all.delete(owner);
+    this.exclusive.delete(owner);
   }
 }

@@ -60,6 +60,8 @@ export class LockQueue<R> {
   private readonly sessions = new Map<string, number>();
   /** The keys that waiting requests need: no later lock may take them first. */
   private readonly wanted = new LockTable<Waiting<R>>();
+  /** Number of writes in `waiting` that need the whole slot: no later lock may take any key first. */
+  private wholeSlotWrites = 0;
   /** The conditions at the last `recheck`: while they stay the same, checking the requests again is useless. */
   private seen = { freed: 0, isUpToDate: false };
   private timer: Timer | undefined;
@@ -254,7 +256,8 @@ export class LockQueue<R> {
   }
 
   private count({ taken }: Waiting<R>, more: number): void {
-    const { session } = taken.request;
+    const { session, group } = taken.request;
+    if (taken.kind === 'write' && this.seesAll(group)) this.wholeSlotWrites += more;
     const count = (this.sessions.get(session) ?? 0) + more;
     if (count === 0) this.sessions.delete(session);
     else this.sessions.set(session, count);
@@ -269,7 +272,7 @@ export class LockQueue<R> {
 
   private isWantedBefore({ lock }: Wanted): boolean {
     for (const [name, mode] of lock) if (this.wanted.isInTheWay(name, mode)) return true;
-    return this.waiting.some(({ taken }) => taken.kind === 'write' && this.seesAll(taken.request.group));
+    return this.wholeSlotWrites > 0;
   }
 
   /** Whether a lock blocks this read. */
