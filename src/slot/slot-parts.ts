@@ -7,7 +7,6 @@ import type { Engine } from '../storage/engine/engine.js';
 import type { AsyncEvent } from './async/early-apply.js';
 import type { BlockedChannels } from './blocked/clients.js';
 import type { Checkpointer } from './checkpoint/checkpoint.js';
-import { nodeOf, type ReplicaDescriptor, ringDistance } from './model/descriptor.js';
 import type { Group } from './model/group.js';
 import type { StateMachine } from './model/machine.js';
 import type { Notice } from './model/txn.js';
@@ -105,18 +104,3 @@ export type SlotEvent =
   | AsyncEvent
   /** The slot can't go on: its data is damaged, or a disk has failed. */
   | { readonly kind: 'failed'; readonly why: unknown };
-
-/** Raft's settings for one group: what is bounded for the node is shared by its present slots. */
-export function raftSettings(
-  { settings, shared }: Pick<SlotParts<unknown, unknown>, 'settings' | 'shared'>,
-  { memberId, isAsync }: ReplicaDescriptor,
-): RaftSettings {
-  return {
-    ...settings.raft,
-    sendEveryMs: isAsync ? settings.raft.sendEveryMs : 0,
-    placeOf: (member) => ringDistance(nodeOf(memberId), nodeOf(member)),
-    get memoryBytesMax() {
-      return settings.raft.memoryBytesMax / shared.slotCount;
-    },
-  };
-}

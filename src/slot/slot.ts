@@ -19,7 +19,7 @@ import type { ConfigurationResult } from '../raft/leader.js';
 import { membersOf } from '../raft/membership.js';
 import type { MemberId, Message } from '../raft/message.js';
 import { Raft } from '../raft/raft.js';
-import type { ConfigurationChange, EntryLoad, RaftStatus, Ready } from '../raft/ready.js';
+import type { ConfigurationChange, EntryLoad, RaftSettings, RaftStatus, Ready } from '../raft/ready.js';
 import type { BinlogEntry, RecoveredReplica } from '../storage/binlog/binlog.js';
 import type { Admission } from './admission.js';
 import { Applier, type ApplierHost } from './apply/applier.js';
@@ -29,7 +29,13 @@ import { recordsOf, type SaveBatch } from './async/save-batch.js';
 import { campaignTurn } from './campaign-turn.js';
 import { Freezer } from './checkpoint/freezer.js';
 import type { StoredState } from './checkpoint/states.js';
-import { forgotten, initialConfiguration, nodeOf, type ReplicaDescriptor } from './model/descriptor.js';
+import {
+  forgotten,
+  initialConfiguration,
+  nodeOf,
+  type ReplicaDescriptor,
+  ringDistance,
+} from './model/descriptor.js';
 import type { Group } from './model/group.js';
 import type { StateMachine } from './model/machine.js';
 import { SlotClock } from './model/stamp.js';
@@ -39,15 +45,7 @@ import type { Requests } from './requests/requests.js';
 import type { ServedSlot } from './requests/served-slot.js';
 import { type ReshapedSlot, Reshaping } from './reshaping.js';
 import { Serving } from './serving.js';
-import {
-  raftSettings,
-  type SlotDisks,
-  type SlotEvent,
-  type SlotParts,
-  type SlotPeers,
-  type SlotSettings,
-  type SlotShares,
-} from './slot-parts.js';
+import type { SlotDisks, SlotEvent, SlotParts, SlotPeers, SlotSettings, SlotShares } from './slot-parts.js';
 import { type InstallHost, Installs, type ReceivedSnapshot } from './snapshot/install.js';
 import { LogTail } from './snapshot/log-tail.js';
 import { Loader, type LoaderHost } from './state/loader.js';
@@ -496,4 +494,19 @@ export class Slot<R>
     this.serving.replaced(index);
     this.peers.snapshots.installed(this);
   }
+}
+
+/** Raft's settings for one group: what is bounded for the node is shared by its present slots. */
+function raftSettings(
+  { settings, shared }: Pick<SlotParts<unknown, unknown>, 'settings' | 'shared'>,
+  { memberId, isAsync }: ReplicaDescriptor,
+): RaftSettings {
+  return {
+    ...settings.raft,
+    sendEveryMs: isAsync ? settings.raft.sendEveryMs : 0,
+    placeOf: (member) => ringDistance(nodeOf(memberId), nodeOf(member)),
+    get memoryBytesMax() {
+      return settings.raft.memoryBytesMax / shared.slotCount;
+    },
+  };
 }

@@ -7,11 +7,10 @@
  */
 import assert from 'node:assert/strict';
 import { type Random, seededRandom } from '../../src/random.js';
+import { pageWrites } from '../../src/slot/checkpoint/batch.js';
 import { BODY_LIMITS, type Generation, generationOfNumbers } from '../../src/slot/model/body.js';
 import { keyInState, stateRange } from '../../src/slot/model/keys.js';
-import { PagePool } from '../../src/slot/state/page-pool.js';
-import type { PageOfGeneration } from '../../src/slot/state/page-shelf.js';
-import { pageWrites } from '../../src/slot/state/page-writes.js';
+import { type PageOfGeneration, PagePool } from '../../src/slot/state/page-pool.js';
 import { type PageHandle, PagesOfGeneration } from '../../src/slot/state/paged.js';
 import { OrderedTree } from '../../src/slot/tree/ordered.js';
 import { decodePage } from '../../src/slot/tree/page.js';

@@ -17,11 +17,14 @@ import { invariant } from '../../assert.js';
 import { u32 } from '../../bytes.js';
 import type { Engine, EngineBatch, EngineWrite } from '../../storage/engine/engine.js';
 import { internalWrites } from '../model/internal-records.js';
-import { metaKey, nodeKey } from '../model/keys.js';
-import { newPageBatches, pageWrites } from '../state/page-writes.js';
-import { encodeMeta, type StateMeta } from '../state/record.js';
-import { writesOf } from '../state/record-writes.js';
+import { expiryKey, keyOf, metaKey, nodeKey, recordKey } from '../model/keys.js';
+import { pageKey, reclaimKey } from '../model/page-keys.js';
+import { type CachedRecord, dueOf, placeOfRecord } from '../state/cached-record.js';
+import type { FrozenPages, PageOfGeneration } from '../state/page-pool.js';
+import { encodeMeta, encodeRecord, type StateMeta } from '../state/record.js';
 import type { FrozenState } from '../state/state.js';
+import { encodePage } from '../tree/page.js';
+import type { TreePage } from '../tree/tree.js';
 
 /** A slot's state between two entries, to be written. */
 export interface FrozenReplica {
@@ -69,4 +72,80 @@ export class RootSwitch implements EngineBatch {
       yield { kind: 'put', key: nodeKey('garbage', id), value: Buffer.alloc(0) };
     }
   }
+}
+
+/** The engine writes of one dirty cached record of state `stateId`. */
+function writesOf(stateId: number, cached: CachedRecord): EngineWrite[] {
+  const key = keyOf(cached.name);
+  const row = recordKey(stateId, placeOfRecord(cached), key);
+  const writes: EngineWrite[] = [];
+  const { record, storedExpireAtMs } = cached;
+  const expireAtMs = dueOf(record);
+  if (storedExpireAtMs !== undefined && storedExpireAtMs !== expireAtMs) {
+    writes.push({ kind: 'delete', key: expiryKey(stateId, storedExpireAtMs, key) });
+  }
+  if (record === undefined) return [...writes, { kind: 'delete', key: row }];
+  if (expireAtMs !== undefined && expireAtMs !== storedExpireAtMs) {
+    writes.push({ kind: 'put', key: expiryKey(stateId, expireAtMs, key), value: EMPTY });
+  }
+  writes.push({ kind: 'put', key: row, value: encodeRecord(record) });
+  return writes;
+}
+
+const EMPTY = Buffer.alloc(0);
+
+/**
+ * Writes of the pages that can't be reached before their key's record is written: they may be written ahead of it, in batches that are no
+ * larger than `bytesMax` by more than one page.
+ */
+function* newPageBatches(stateId: number, { shelves }: FrozenPages, bytesMax: number): Iterable<EngineBatch> {
+  let pages: NewPage[] = [];
+  let batchBytes = 0;
+  for (const { generation, pages: cachedPages, newFrom } of shelves.values()) {
+    for (const [page, { content, bytes }] of cachedPages) {
+      if (page < newFrom || content === undefined) continue;
+      pages.push({ generation, page, content });
+      batchBytes += bytes;
+      if (batchBytes < bytesMax) continue;
+      yield new NewPages(stateId, pages);
+      pages = [];
+      batchBytes = 0;
+    }
+  }
+  if (pages.length > 0) yield new NewPages(stateId, pages);
+}
+
+interface NewPage extends PageOfGeneration {
+  readonly content: TreePage;
+}
+
+class NewPages implements EngineBatch {
+  constructor(
+    private readonly stateId: number,
+    private readonly pages: readonly NewPage[],
+  ) {}
+
+  *[Symbol.iterator](): Iterator<EngineWrite> {
+    for (const { generation, page, content } of this.pages)
+      yield { kind: 'put', key: pageKey(this.stateId, generation, page), value: encodePage(content) };
+  }
+}
+
+/**
+ * Writes of all other frozen pages. `ahead`: the new pages are written already. A page that was freed again is deleted all the same: an earlier
+ * attempt that ended in a crash may have written it.
+ */
+export function* pageWrites(
+  stateId: number,
+  { shelves, retired }: FrozenPages,
+  ahead: boolean,
+): Iterable<EngineWrite> {
+  for (const { generation, pages: cachedPages, newFrom } of shelves.values()) {
+    for (const [page, { content }] of cachedPages) {
+      const key = pageKey(stateId, generation, page);
+      if (content === undefined) yield { kind: 'delete', key };
+      else if (!ahead || page < newFrom) yield { kind: 'put', key, value: encodePage(content) };
+    }
+  }
+  for (const generation of retired) yield { kind: 'put', key: reclaimKey(stateId, generation), value: EMPTY };
 }

@@ -18,7 +18,7 @@ import {
   type TreePage,
   type TreeRoot,
 } from '../tree/tree.js';
-import type { PageOfGeneration } from './page-shelf.js';
+import type { PageOfGeneration } from './page-pool.js';
 
 /** Pages as a run sees them. */
 export interface PageReader {

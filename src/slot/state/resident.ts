@@ -3,8 +3,7 @@
  */
 import type { Engine } from '../../storage/engine/engine.js';
 import { InternalRecords, loadInternalRecords } from '../model/internal-records.js';
-import { EXPIRIES_KEPT, ExpiryWindow } from './expiry.js';
-import { loadExpiry } from './expiry-index.js';
+import { EXPIRIES_KEPT, ExpiryWindow, loadExpiry } from './expiry.js';
 
 export interface Resident {
   readonly expiry: ExpiryWindow;

@@ -11,6 +11,7 @@
  */
 import { invariant } from '../../assert.js';
 import type { Engine } from '../../storage/engine/engine.js';
+import { BODY_LIMITS, type BodyLimits } from '../model/body.js';
 import type { InternalChanges, InternalRecords } from '../model/internal-records.js';
 import { nameOf, recordKey } from '../model/keys.js';
 import { KeyLocks } from '../model/locks.js';
@@ -25,18 +26,32 @@ import {
   keep,
 } from './cached-record.js';
 import { DirtyRecords } from './dirty-records.js';
-import type { Due, DueVerdict, ExpiryWindow } from './expiry.js';
-import { readExpiries } from './expiry-index.js';
+import { type Due, type DueVerdict, EXPIRIES_KEPT, type ExpiryWindow, readExpiries } from './expiry.js';
 import { KeyNames, type LoadedNames, namesPin } from './key-names.js';
 import { OwnKeys } from './own-keys.js';
-import { PagePool, type Pinned } from './page-pool.js';
-import type { FrozenPages, PageOfGeneration } from './page-shelf.js';
+import { type FrozenPages, type PageOfGeneration, PagePool, type Pinned } from './page-pool.js';
 import type { Evicted } from './pool-figures.js';
 import { decodeRecord } from './record.js';
 import { RecordOrder } from './record-order.js';
 import { loadResident, noResident, type Resident } from './resident.js';
-import { DEFAULT_OPTIONS, type StateOptions } from './state-options.js';
 import { Watches } from './watches.js';
+
+/** Options that a slot's state is made with. */
+export interface StateOptions {
+  readonly limits: BodyLimits;
+  /** Number of expiries in memory. It changes no result. */
+  readonly expiriesKept: number;
+  /** Whether the table is by range. */
+  readonly isByRange: boolean;
+  readonly groupId: number;
+}
+
+const DEFAULT_OPTIONS: StateOptions = {
+  limits: BODY_LIMITS,
+  expiriesKept: EXPIRIES_KEPT,
+  isByRange: false,
+  groupId: 0,
+};
 
 /** What one checkpoint writes of this state. */
 export interface FrozenState {

@@ -12,7 +12,7 @@ import type { EditableText, Text } from '../model/value-handles.js';
 import { bytesOf, closed, openList } from '../tree/byte-list.js';
 import type { PageNumber, TreePage } from '../tree/tree.js';
 import type { EditHost, ReadHost } from './hosts.js';
-import type { PageOfGeneration } from './page-shelf.js';
+import type { PageOfGeneration } from './page-pool.js';
 import type { PageHandle, PageReader } from './paged.js';
 
 const EMPTY = Buffer.alloc(0);

@@ -4,13 +4,13 @@
  * Expired keys are invisible to both. A Txn removes those that it meets. A View first asks for a clock entry, unless an entry stamped at or
  * after the expiry is applied already. So a key that was once seen as expired stays so on every replica.
  */
-
 import { minOf } from '../../lists.js';
 import type { ModuleKind } from '../../module-kinds.js';
 import type { BodyLimits, Generation } from '../model/body.js';
 import { keyOf, nameOf } from '../model/keys.js';
-import { isBefore } from '../model/position.js';
+import { hasKey, isBefore } from '../model/position.js';
 import {
+  ForeignKeys,
   type KeyRecord,
   PageFault,
   type PageNeed,
@@ -30,13 +30,11 @@ import {
   textOf,
   toKeyRecord,
 } from './cached-record.js';
-import { claimKeys } from './claim.js';
-import { mayHoldDeadKeys } from './dead-keys.js';
+import type { Due } from './expiry.js';
 import type { FoundPage } from './key-names.js';
-import { nextDeathMs } from './keyspace.js';
+import { isDue, nextDeathMs } from './keyspace.js';
 import type { Found } from './names-block.js';
-import { needsOf } from './needs.js';
-import type { PageOfGeneration } from './page-shelf.js';
+import type { PageOfGeneration } from './page-pool.js';
 import type { PageReader } from './paged.js';
 import type { RunRanges } from './ranges.js';
 import { rowsAt } from './remote-rows.js';
@@ -366,4 +364,43 @@ export class ReadView extends BaseView {
   private wantClock(): never {
     throw new PageFault([{ kind: 'clock', untilMs: this.nowMs }]);
   }
+}
+
+/**
+ * Throws ForeignKeys when a key may lie in another slot, or is locked by a unit over several slots. A script that names its keys beforehand has
+ * waited for the locks; any other has to run as a unit, too.
+ */
+function claimKeys({ locks, own }: SlotState, keys: readonly Buffer[] | 'all'): void {
+  const interval = own.all;
+  if (interval === undefined) return;
+  const isFree = (key: Buffer): boolean =>
+    hasKey(interval, key) && (locks.isEmpty || !locks.isHeld(nameOf(key)));
+  if (keys === 'all' || !keys.every(isFree)) throw new ForeignKeys();
+}
+
+/** Runs the access, and returns the needs of its page fault; none if it succeeds. */
+function needsOf(access: () => void): readonly PageNeed[] {
+  try {
+    access();
+    return [];
+  } catch (thrown) {
+    if (thrown instanceof PageFault) return thrown.needs;
+    throw thrown;
+  }
+}
+
+/**
+ * Checks whether a state may still hold, and so count, keys that have expired by a given time.
+ *
+ * A hash of which only some fields have expired is due as well, but is no expired key: a
+ * count of keys must not wait until a million fields are removed.
+ */
+function mayHoldDeadKeys(state: SlotState, nowMs: number): boolean {
+  const { expiry, judgeDue } = state;
+  if (expiry.nextMs > nowMs) return false;
+  expiry.tidy(judgeDue);
+  return expiry.someDue(nowMs, ({ name }: Due) => {
+    const cached = state.find(name);
+    return cached === undefined || (cached !== 'absent' && isDue(expiryOf(cached.record), nowMs));
+  });
 }

@@ -38,9 +38,8 @@ import {
   toKeyRecord,
 } from './cached-record.js';
 import { copyKey } from './copy-key.js';
-import { Effects } from './effects.js';
-import { PageEffects } from './page-effects.js';
-import type { PageOfGeneration } from './page-shelf.js';
+import { Effects, PageEffects } from './effects.js';
+import type { PageOfGeneration } from './page-pool.js';
 import type { PageHandle } from './paged.js';
 import type { RangeCache } from './ranges.js';
 import { type Changes, takeOver } from './remote-rows.js';
