@@ -15,7 +15,7 @@ import { NOBODY } from '../raft/message.js';
 import { type BlockedChannels, BlockedClients, type BlockedHost } from './blocked/clients.js';
 import { type Group, keysNamedBy, namesNoKey } from './model/group.js';
 import { nameOf } from './model/keys.js';
-import type { StateMachine } from './model/machine.js';
+import type { StateMachine, WaitingRules } from './model/machine.js';
 import { hasKey, type Interval, isSame } from './model/position.js';
 import { bindsUnit, isOfWholeSlot, keysOfStep } from './model/steps.js';
 import { NeedsLog, type View } from './model/txn.js';
@@ -35,8 +35,8 @@ import { Trials } from './trials.js';
 const TRACKED_KEYS_MAX = 1_000_000;
 
 export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, RequestsListener<R> {
-  /** Undefined when no command of this machine waits for keys. */
-  readonly blocked: BlockedClients<R> | undefined;
+  /** Undefined until the first blocking command comes. */
+  blocked: BlockedClients<R> | undefined;
   readonly lockQueue: LockQueue<R>;
   readonly requests: Requests<R>;
   readonly reads: Reads<R>;
@@ -44,10 +44,8 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
 
   constructor(
     private readonly slot: ServedSlot<R>,
-    channels: BlockedChannels,
+    private readonly channels: BlockedChannels,
   ) {
-    const { waiting } = slot.machine;
-    this.blocked = waiting && new BlockedClients(waiting, slot, this, channels);
     this.lockQueue = new LockQueue(slot, this);
     this.requests = new Requests(slot, this);
     this.reads = new Reads(slot, this.requests, this.lockQueue);
@@ -61,7 +59,8 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
       if (this.isAnsweredByTrial(request)) return;
       if (this.slot.hasNoRoomFor(request.group)) return request.done({ kind: 'refused', why: 'diskFull' });
     }
-    if (request.waits !== undefined && this.blocked !== undefined) this.blocked.take(request);
+    const { waiting } = this.slot.machine;
+    if (request.waits !== undefined && waiting !== undefined) this.blockedClients(waiting).take(request);
     else this.enter(request);
   }
 
@@ -159,6 +158,14 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
   view(): View {
     const { state, clock } = this.slot;
     return new ReadView(state, clock.nowMs(), new RangeCache(), clock.lastStampMs);
+  }
+
+  private blockedClients(rules: WaitingRules<R>): BlockedClients<R> {
+    if (this.blocked === undefined) {
+      this.blocked = new BlockedClients(rules, this.slot, this, this.channels);
+      this.slot.state.watches.listen(this.blocked.lines);
+    }
+    return this.blocked;
   }
 
   private reasonToRefuse(request: SlotRequest<R>, expectedTerm: number): RefusalReason | undefined {

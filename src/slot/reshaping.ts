@@ -29,10 +29,11 @@ export interface ReshapedSlot<R> {
 }
 
 export class Reshaping<R> {
-  private isWaiting = false;
+  /** True from `hold` until `letGo`. */
+  isWaiting = false;
   private isAsked = false;
   /** True while requests wait for keys that the applied state doesn't own: committed entries that are not applied yet may change that. */
-  private hasMisdirected = false;
+  hasMisdirected = false;
   /** An upper bound for the index of the last entry that was proposed here. */
   private proposedIndex = 0;
 

@@ -12,7 +12,6 @@ import type { EntryRun, RunHost } from './apply/apply.js';
 import { ANY_KEY } from './model/txn.js';
 import { type AckQuestion, Acks } from './requests/acks.js';
 import { Proposals } from './requests/proposals.js';
-import { PlacedReads } from './requests/reads.js';
 import type { Requests } from './requests/requests.js';
 import type { ServedSlot } from './requests/served-slot.js';
 import type { SlotChannels } from './slot-parts.js';
@@ -40,12 +39,11 @@ export class Serving<R> implements ApplyListener<R> {
     this.acks = new Acks(raft, slot.descriptor.isAsync === true, settings.outstandingRequestsMax);
     this.proposals = new Proposals(slot, this.requests);
     this.dueKeys = new DueKeys(state, clock, this.proposals, slot, slot.shared.duePace);
-    state.watches.waiting = this.admission.blocked?.lines;
   }
 
   private tellReaders(): void {
     const { readers } = this.slot.state.watches;
-    if (readers.hasNews) this.channels.invalidate(readers.takeNews());
+    if (readers.isInUse && readers.hasNews) this.channels.invalidate(readers.takeNews());
   }
 
   askAcks(question: AckQuestion): void {
@@ -69,19 +67,25 @@ export class Serving<R> implements ApplyListener<R> {
     if (this.slot.mayRead()) {
       // Before the reads: some are of blocking commands that have just arrived, and would take elements that earlier clients wait for.
       this.admission.blocked?.serve();
-      this.admission.reads.serve(this.slot.applier.index);
+      if (this.requests.hasReadyReads) this.admission.reads.serve(this.slot.applier.index);
     }
-    this.acks.look();
+    if (this.acks.waiting.length > 0) this.acks.answerDue();
     this.tellReaders();
   }
 
-  /** The hook that runs open reads between an entry's commands (requests/reads.ts); undefined when no request here waits for the entry. */
+  /** What is done before each write of an entry that this replica proposed; undefined for any other entry. */
   around(entry: BinlogEntry, isCommitted: boolean): RunHost<R> | undefined {
     const writes = this.requests.writesOf(entry);
-    for (const { request } of writes ?? []) request.followed?.applying();
-    return (
-      writes && new PlacedReads(writes, this.admission.reads, isCommitted, this.slot.state.watches.readers)
-    );
+    if (writes === undefined) return undefined;
+    for (const { request } of writes) request.followed?.applying();
+    return {
+      before: (run, group) => {
+        const write = writes[group]!;
+        run.writer = write.request.session;
+        this.slot.state.watches.readers.writer = run.writer;
+        if (write.lane.readsOut > 0) this.admission.reads.runBefore(write, run, isCommitted);
+      },
+    };
   }
 
   /**

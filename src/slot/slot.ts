@@ -188,7 +188,7 @@ export class Slot<R>
   /** True when nothing waits for the clock and no client for an answer: the pump need not tick the slot until something happens. */
   get isResting(): boolean {
     const { acks, requests } = this.serving;
-    const isAsked = requests.outstanding > 0 || acks.waitingCount > 0;
+    const isAsked = requests.outstanding > 0 || acks.waiting.length > 0;
     return this.raft.nextTickMs === Number.POSITIVE_INFINITY && !isAsked;
   }
 
@@ -251,7 +251,8 @@ export class Slot<R>
    * former leaders in the log that this clock has not seen, and slot time would go back.
    */
   proposeWaiting(): void {
-    if (this.isLeaderUpToDate && !this.reshaping.isHeld) this.serving.proposals.proposeAll();
+    if (this.mayBeReshaping && this.reshaping.isHeld) return;
+    if (this.isLeaderUpToDate) this.serving.proposals.proposeAll();
   }
 
   /** Handles all that Raft has ready, applies and answers. Records to be saved, and the actions that wait for them, go into `batch`. */
@@ -265,8 +266,8 @@ export class Slot<R>
     this.earlyApply?.look();
     if (!owesAck && !this.earlyApply?.isGoingBack) this.applier.turn();
     this.earlyApply?.decide();
-    this.reshaping.turn();
-    this.installs.turn(batch.records, batch.afterSave);
+    if (this.mayBeReshaping) this.reshaping.turn();
+    if (this.installs.waiting) this.installs.turn(batch.records, batch.afterSave);
     this.serving.answer();
     this.planTick();
   }
@@ -338,7 +339,8 @@ export class Slot<R>
 
   /** Whether no further entry may be begun: the state is about to be replaced, or too much of it is dirty. */
   mustWaitToApply(): boolean {
-    return this.installs.waiting || this.state.own.isChanging || this.disks.checkpointer.mustWait(this);
+    if (this.installs.waiting || (this.mayBeReshaping && this.state.own.isChanging)) return true;
+    return this.disks.checkpointer.mustWait(this);
   }
 
   isTurnSpent(): boolean {
@@ -361,6 +363,13 @@ export class Slot<R>
     this.report({ kind: 'failed', why });
   }
 
+  /** False while no split or merge is under way, as is usual. */
+  private get mayBeReshaping(): boolean {
+    const { newSlot, mergeSource, mergeTarget } = this.state.own;
+    const { isWaiting, hasMisdirected } = this.reshaping;
+    return isWaiting || hasMisdirected || (newSlot ?? mergeSource ?? mergeTarget) !== undefined;
+  }
+
   private now(): number {
     return this.env.monotonicMs();
   }
@@ -368,7 +377,7 @@ export class Slot<R>
   /** Computes `tickDueMs` anew. Must be called whenever anything may have changed. */
   private planTick(): void {
     const { acks, requests, dueKeys } = this.serving;
-    const needsEveryTick = acks.waitingCount > 0 || dueKeys.isWatching;
+    const needsEveryTick = acks.waiting.length > 0 || (this.state.usesExpiry && dueKeys.isWatching);
     this.tickDueMs = needsEveryTick ? 0 : Math.min(this.raft.nextTickMs, requests.nextDeadlineMs);
   }
 
@@ -457,15 +466,17 @@ export class Slot<R>
   entrySettled(entry: BinlogEntry): void {
     this.raft.applied(entry.index);
     if (entry.kind === 'command') this.clock.settled();
-    this.freezer.settled(entry.index);
+    // Only a state that was applied early can be frozen before its last entry is committed.
+    if (this.earlyApply !== undefined) this.freezer.settled(entry.index);
     this.report({ kind: 'entryApplied', entry });
-    this.serving.dueKeys.entryApplied();
+    if (this.state.usesExpiry) this.serving.dueKeys.entryApplied();
   }
 
   /** Whether reads may run: only between entries, so that none sees half of one, and on a follower only if all that is applied is committed. */
   mayRead(): boolean {
     const { applier, earlyApply } = this;
-    if (applier.isMidEntry || earlyApply?.isGoingBack || this.reshaping.holdsReads) return false;
+    if (applier.isMidEntry || earlyApply?.isGoingBack || (this.mayBeReshaping && this.reshaping.holdsReads))
+      return false;
     return !applier.isAhead || this.isLeader;
   }
 

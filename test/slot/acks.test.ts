@@ -22,7 +22,7 @@ function asked(acks: Acks, term: number, needed: number): AckAnswer[] {
 test('enough is answered at once, less when time is over', () => {
   const acks = new Acks(source(9, 8), true, 10);
   const [one, two] = [asked(acks, 7, 1), asked(acks, 7, 2)];
-  acks.look();
+  acks.answerDue();
   assert.deepEqual(one, [{ kind: 'acks', count: 1, lost: false }]);
   acks.expire(99);
   assert.deepEqual(two, []);
@@ -37,7 +37,7 @@ test('a lost write counts for nobody, also where its time is over before anybody
   acks.expire(100);
   assert.deepEqual(late, [{ kind: 'acks', count: 0, lost: true }]);
   const early = asked(acks, 6, 1);
-  acks.look();
+  acks.answerDue();
   assert.deepEqual(early, [{ kind: 'acks', count: 0, lost: true }]);
 });
 

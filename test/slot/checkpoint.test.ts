@@ -13,14 +13,8 @@ import { CHECKPOINT } from './home.js';
 const BATCH_BYTES = 1000;
 const SLOT_BYTES = 1500;
 
-class NumberPages extends PagePool {
-  constructor(private readonly bytesNow: () => number) {
-    super();
-  }
-
-  override get unfrozenBytes(): number {
-    return this.bytesNow();
-  }
+function numberPages(bytesNow: () => number): PagePool {
+  return Object.defineProperty(new PagePool(), 'unfrozenBytes', { get: bytesNow });
 }
 
 /** Its bytes are a number: what counts is when they are asked for. */
@@ -39,7 +33,7 @@ class NumberSlot implements Checkpointed {
     /** It has so much again as soon as it is frozen, so many times. */
     private refills = 0,
   ) {
-    const pages = new NumberPages(() => (this.hasRecordsOnly ? 0 : this.state.unfrozenBytes));
+    const pages = numberPages(() => (this.hasRecordsOnly ? 0 : this.state.unfrozenBytes));
     this.state = { stateId: replicaId, pages, unfrozenBytes: bytes, dirtyBytes: bytes };
     this.state.pages.mayReclaim = false;
   }

@@ -158,7 +158,8 @@ export class EntryRun<R> {
     const { timeMs, groups } = this.entry;
     const [first] = groups;
     const movesKeys = first?.kind === 'step' && changesInterval(first.step);
-    if (expiry.nextMs > timeMs || own.mergeTarget !== undefined || movesKeys) return [];
+    if (!this.state.usesExpiry || expiry.nextMs > timeMs || own.mergeTarget !== undefined || movesKeys)
+      return [];
     this.fieldsLeft = this.dueMost;
     const { due, unknown, behind } = expiry.takeDue(timeMs, this.fieldsLeft, judgeDue);
     const needs = unknown.map(({ name }): PageNeed => ({ kind: 'record', key: keyOf(name) }));

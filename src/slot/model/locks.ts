@@ -71,10 +71,8 @@ export class KeyLocks {
   newest = 0;
   /** Changes whenever a key may have become free. */
   freed = 0;
-
-  get isEmpty(): boolean {
-    return this.applied.isEmpty && this.inLog.isEmpty && this.taken.isEmpty;
-  }
+  /** True while no key is locked, in any of the three tables. A field, as every request asks for it. */
+  isEmpty = true;
 
   /** Like `isEmpty`, but also counts locks without keys, as a home has for a unit that changes only other slots' keys. */
   get areNone(): boolean {
@@ -152,10 +150,12 @@ export class KeyLocks {
     this.inLog.clear();
     for (const unit of this.ordinals.keys()) this.inLog.set(unit, this.applied.of(unit));
     this.freed++;
+    this.tablesChanged();
   }
 
   take(step: object, lock: Lock): void {
     this.taken.set(step, lock);
+    this.tablesChanged();
   }
 
   /** Called when a lock that was taken in is logged, or never will be. */
@@ -163,6 +163,7 @@ export class KeyLocks {
     if (this.taken.of(step) === undefined) return;
     this.taken.set(step, undefined);
     this.freed++;
+    this.tablesChanged();
   }
 
   /** Called when this leader has appended a unit's lock to its log, or (undefined) the release of all its locks. */
@@ -170,6 +171,7 @@ export class KeyLocks {
     this.isNewer = true;
     this.inLog.set(unit, lock && joined(this.inLog.of(unit), lock));
     if (lock === undefined) this.freed++;
+    this.tablesChanged();
   }
 
   private apply(unit: string, lock: Lock | undefined): void {
@@ -178,5 +180,10 @@ export class KeyLocks {
     this.ordinals.delete(unit);
     if (lock === undefined) this.freed++;
     else this.ordinals.set(unit, ++this.newest);
+    this.tablesChanged();
+  }
+
+  private tablesChanged(): void {
+    this.isEmpty = this.applied.isEmpty && this.inLog.isEmpty && this.taken.isEmpty;
   }
 }

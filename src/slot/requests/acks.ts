@@ -32,17 +32,14 @@ export interface AckSource {
 }
 
 export class Acks {
-  private waiting: AckQuestion[] = [];
+  /** The questions that are not answered yet. */
+  waiting: AckQuestion[] = [];
 
   constructor(
     private readonly raft: AckSource,
     private readonly isAsync: boolean,
     private readonly questionsMax: number,
   ) {}
-
-  get waitingCount(): number {
-    return this.waiting.length;
-  }
 
   /** Refuses a question about a later term: a deposed leader would wrongly report its successor's writes as lost. */
   add(question: AckQuestion): void {
@@ -52,8 +49,7 @@ export class Acks {
   }
 
   /** Answers the questions whose entry has enough acknowledgements by now, or is lost. */
-  look(): void {
-    if (this.waiting.length === 0) return;
+  answerDue(): void {
     this.waiting = this.waiting.filter((question) => {
       const answer = this.answerTo(question);
       if (!answer.lost && answer.count < question.needed) return true;

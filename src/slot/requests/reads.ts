@@ -7,11 +7,10 @@
  * led all the while.
  */
 import { type Random, seededRandom } from '../../random.js';
-import type { EntryRun, RunHost } from '../apply/apply.js';
+import type { EntryRun } from '../apply/apply.js';
 import type { CommandGroup, Group } from '../model/group.js';
 import { NeedsLog, PageFault, type PageNeed, type ReadContext, type ScriptUser } from '../model/txn.js';
 import { RangeCache, type RunRanges } from '../state/ranges.js';
-import type { KeyReaders } from '../state/readers.js';
 import { TrialTxn } from '../state/trial-txn.js';
 import { ReadView } from '../state/view.js';
 import type { LockQueue } from './lock-queue.js';
@@ -80,7 +79,6 @@ export class Reads<R> {
 
   /** Runs the reads that may run on a state applied up to `appliedIndex`, until the turn of the event loop is used up. */
   serve(appliedIndex: number): void {
-    if (!this.requests.hasReadyReads) return;
     const runnable = this.requests.takeRunnable(appliedIndex, this.slot.clock.lastStampMs);
     let at = 0;
     while (at < runnable.length) {
@@ -93,10 +91,20 @@ export class Reads<R> {
   }
 
   /**
-   * Runs a read between two commands of an entry (`PlacedReads`). Throws PageFault if memory lacks something: the entry then waits for
-   * the load, and this is called again.
+   * Runs reads at their place in the log: right before a write that their session sent after them. Otherwise a client that pipelines reads
+   * and writes would wait for a round of the log at each change between them.
+   *
+   * The place is as good as a read index: the write was proposed after the read arrived, in the same term. So every write that was answered
+   * before the read arrived precedes it in the log, and no other leader can have answered anything in between. This holds once the write is
+   * committed. The leader of an async group applies earlier, and therefore checks its lease.
+   *
+   * Throws PageFault if memory lacks something: the entry then waits for the load, and this is called again.
    */
-  runAtItsPlace(read: TakenRead<R>, run: EntryRun<R>, isCommitted: boolean): void {
+  runBefore(write: TakenWrite<R>, run: EntryRun<R>, isCommitted: boolean): void {
+    for (const read of write.lane.openBefore(write)) this.runAtItsPlace(read, run, isCommitted);
+  }
+
+  private runAtItsPlace(read: TakenRead<R>, run: EntryRun<R>, isCommitted: boolean): void {
     const { timeMs } = run.entry;
     if (this.slot.loader.bytesFor(run) > this.slot.settings.readBytesMax) return this.refuse(read);
     if (this.lockQueue.isLate(read.request)) return this.askAnew(read);
@@ -182,32 +190,6 @@ export class Reads<R> {
   private refuse(read: TakenRead<R>): void {
     this.slot.shared.figures.readsRefused++;
     this.requests.settleRead(read, { kind: 'refused', why: 'replyTooLarge' });
-  }
-}
-
-/**
- * Runs reads at their place in the log: right before a write that the same session sent after them.
- *
- * Otherwise a client that pipelines reads and writes would wait for a round of the log at each change between them. The place is as good as
- * a read index: the write was proposed after the read arrived, in the same term. So every write that was answered before the read arrived
- * precedes it in the log, and no other leader can have answered anything in between. This holds once the write is committed. The leader of
- * an async group applies earlier, and therefore checks its lease.
- */
-export class PlacedReads<R> implements RunHost<R> {
-  constructor(
-    /** The entry's writes, one for each group of commands. */
-    private readonly writes: readonly TakenWrite<R>[],
-    private readonly reads: Reads<R>,
-    /** Whether the entry is known to be committed. */
-    private readonly isCommitted: boolean,
-    private readonly readers: Pick<KeyReaders, 'writer'>,
-  ) {}
-
-  before(run: EntryRun<R>, group: number): void {
-    const write = this.writes[group]!;
-    this.readers.writer = write.request.session;
-    run.writer = write.request.session;
-    for (const read of write.lane.openBefore(write)) this.reads.runAtItsPlace(read, run, this.isCommitted);
   }
 }
 

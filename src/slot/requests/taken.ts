@@ -104,8 +104,6 @@ export class TakenRead<R> extends TakenRequest<R> {
   seed: number | undefined;
 }
 
-const NONE: readonly never[] = [];
-
 /**
  * Keeps the requests of one session (one client connection) in order, at one slot.
  *
@@ -147,7 +145,6 @@ export class Lane<R> {
 
   /** The unanswered reads that the session sent before this write. */
   openBefore(write: TakenWrite<R>): readonly TakenRead<R>[] {
-    if (this.readsOut === 0) return NONE;
     const open: TakenRead<R>[] = [];
     for (const read of this.openReads()) {
       if (read.writesBefore > write.writesBefore) break;

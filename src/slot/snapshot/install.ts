@@ -56,6 +56,8 @@ export type InstallOutcome = 'installed' | 'unwanted' | 'left';
 export class Installs {
   /** True when the engine's pointer names the new state already: memory's older state must not be written over it. */
   isAwaited = false;
+  /** True when a snapshot waits for its turn or is being installed: no further entry is begun. */
+  waiting = false;
   private current: Install | undefined;
   private closed = false;
 
@@ -63,11 +65,6 @@ export class Installs {
     private readonly engine: Engine,
     private readonly host: InstallHost,
   ) {}
-
-  /** True when a snapshot waits for its turn or is being installed: no further entry is begun. */
-  get waiting(): boolean {
-    return this.current !== undefined;
-  }
 
   /** True from when the mark is being written until memory has switched: the replica does nothing else meanwhile. */
   get isInstalling(): boolean {
@@ -84,10 +81,14 @@ export class Installs {
     if (this.closed) return 'unwanted';
     const install = new Install(snapshot, this.engine, this.host);
     this.current = install;
+    this.waiting = true;
     this.host.wake();
     const outcome = await install.done;
     // If the next start finishes it, the replica stays as it is until then.
-    if (outcome !== 'left') this.current = undefined;
+    if (outcome !== 'left') {
+      this.current = undefined;
+      this.waiting = false;
+    }
     this.host.wake();
     return outcome;
   }

@@ -89,7 +89,8 @@ export class PagePool {
   private dirtyShelves = new Set<Shelf>();
   private retired: Generation[] = [];
   private frozen: FrozenPages | undefined;
-  private unwrittenBytes = 0;
+  /** Bytes that the next freeze will take. */
+  unfrozenBytes = 0;
   private retirements = 0;
   /** The clock hand of eviction: each search goes on where the last one ended. */
   private hand = this.round();
@@ -105,15 +106,6 @@ export class PagePool {
   get mayHaveLeftovers(): boolean {
     const retired = this.retired.length + (this.frozen?.retired.length ?? 0);
     return this.mayReclaim || this.isBeingReclaimed || retired > 0;
-  }
-
-  get dirtyBytes(): number {
-    return this.unwrittenBytes + (this.frozen?.bytes ?? 0);
-  }
-
-  /** Bytes that the next freeze will take. */
-  get unfrozenBytes(): number {
-    return this.unwrittenBytes;
   }
 
   get hasUnwritten(): boolean {
@@ -150,7 +142,7 @@ export class PagePool {
     this.dirtyShelves.add(shelf);
     const { dirtyBytes } = shelf;
     for (const [page, content] of pages) this.put(shelf, page, content);
-    this.unwrittenBytes += shelf.dirtyBytes - dirtyBytes;
+    this.unfrozenBytes += shelf.dirtyBytes - dirtyBytes;
   }
 
   /** Drops a generation that no key holds any more. */
@@ -158,7 +150,7 @@ export class PagePool {
     const shelf = this.shelves.get(generation.name);
     if (shelf !== undefined) {
       this.bytes -= shelf.bytes;
-      this.unwrittenBytes -= shelf.dirtyBytes;
+      this.unfrozenBytes -= shelf.dirtyBytes;
       this.dirtyShelves.delete(shelf);
       this.shelves.delete(generation.name);
       // The eviction hand may still be iterating over this shelf.
@@ -175,7 +167,7 @@ export class PagePool {
     this.dirtyShelves = new Set();
     this.retired = [];
     this.bytes = 0;
-    this.unwrittenBytes = 0;
+    this.unfrozenBytes = 0;
     this.mayReclaim = true;
     this.retirements++;
   }
@@ -192,10 +184,10 @@ export class PagePool {
       shelf.newFrom = Number.POSITIVE_INFINITY;
       shelf.dirtyBytes = 0;
     }
-    this.frozen = { shelves, retired: this.retired, bytes: this.unwrittenBytes };
+    this.frozen = { shelves, retired: this.retired, bytes: this.unfrozenBytes };
     this.dirtyShelves = new Set();
     this.retired = [];
-    this.unwrittenBytes = 0;
+    this.unfrozenBytes = 0;
     return this.frozen;
   }
 

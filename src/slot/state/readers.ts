@@ -17,6 +17,8 @@ export interface StaleKeys {
 export class KeyReaders {
   /** The session whose commands are being applied. */
   writer = '';
+  /** False until the first read is remembered: until then no change is of interest. */
+  isInUse = false;
   private readonly nodes = new Map<string, Set<number>>();
   private stale: { nodeId: number; names: string[] | undefined; writer: string }[] = [];
 
@@ -26,6 +28,7 @@ export class KeyReaders {
 
   /** Remembers a read. Beyond `keysMax` the key that was read first is forgotten, and reported as changed. */
   remember(nodeId: number, names: readonly string[], keysMax: number): void {
+    this.isInUse = true;
     for (const name of names) {
       const known = this.nodes.get(name);
       if (known === undefined) this.nodes.set(name, new Set([nodeId]));

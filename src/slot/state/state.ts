@@ -76,6 +76,8 @@ export class SlotState {
   private frozen: FrozenState | undefined;
   private abandoned: number[] = [];
   expiry: ExpiryWindow;
+  /** False as long as no key of this replica has had an expiry: `expiry` is empty then. */
+  usesExpiry = false;
   internal: InternalRecords;
   private complete: boolean;
   keys: number;
@@ -102,7 +104,8 @@ export class SlotState {
   }
 
   get dirtyBytes(): number {
-    return this.unwrittenRecordBytes + this.pages.dirtyBytes + this.internal.dirtyBytes;
+    const { frozen } = this;
+    return this.unfrozenBytes + (frozen === undefined ? 0 : frozen.cachedRecords.bytes + frozen.pages.bytes);
   }
 
   /** Bytes that the next freeze will take. A slot may have only so much to write. */
@@ -168,18 +171,21 @@ export class SlotState {
     const before = this.cachedRecords.get(name);
     invariant(before !== undefined || this.complete, 'published over an unknown record', { name });
     if (before?.record === undefined && record === undefined) return;
-    this.watches.readers.changed(name);
+    if (this.watches.readers.isInUse) this.watches.readers.changed(name);
     const generation = generationOf(before?.record);
     if (generation && !kept.has(generation.name)) this.pages.retire(generation);
     const own = record && keep(record);
     const cached = this.order.record(before?.name ?? name, own, before?.storedExpireAtMs, before);
     this.keys += (record === undefined ? 0 : 1) - (before?.record === undefined ? 0 : 1);
     const dueMs = dueOf(record);
-    if (dueMs !== undefined) this.expiry.added({ expireAtMs: dueMs, name });
+    if (dueMs !== undefined) {
+      this.usesExpiry = true;
+      this.expiry.added({ expireAtMs: dueMs, name });
+    }
     this.recordsBytes += cachedBytes(cached) - (before ? cachedBytes(before) : 0);
     this.cachedRecords.set(name, cached);
     this.dirty.put(cached, before);
-    this.names.changed(cached, before);
+    if (this.names.bytes > 0) this.names.changed(cached, before);
     this.own.survey?.changed(before, cached);
     this.order.written?.saw(name);
   }
@@ -336,6 +342,7 @@ export class SlotState {
 
   private keepResident({ expiry, internal }: Resident): void {
     this.expiry = expiry;
+    this.usesExpiry ||= expiry.nextMs !== Number.POSITIVE_INFINITY;
     this.internal = internal;
     this.own.read(internal);
     this.locks.restart(internal);

@@ -7,7 +7,7 @@
  */
 
 import type { Generation, LongString } from '../model/body.js';
-import type { KeyRecord, StringRecord } from '../model/txn.js';
+import type { StringRecord } from '../model/txn.js';
 import type { EditableText, Text } from '../model/value-handles.js';
 import { bytesOf, closed, openList } from '../tree/byte-list.js';
 import type { PageNumber, TreePage } from '../tree/tree.js';
@@ -26,11 +26,9 @@ export function editText(host: EditHost, key: Buffer): EditableText {
   return new TextHandle(host, key);
 }
 
-/** The record in its stored form: a string that is too long for it goes to pages of a new generation. */
-export function keptRecord(host: PageHandle, key: Buffer, record: KeyRecord): KeyRecord {
-  if (record.kind !== 'string' || !Buffer.isBuffer(record.value)) return record;
-  if (record.value.length <= host.limits.stringBytesMax) return record;
-  return { ...record, value: overwritten(host, noBytes(host, key), 0, record.value) };
+/** Writes a string that is too long for its record to pages of a new generation. */
+export function inPages(host: PageHandle, key: Buffer, bytes: Buffer): StringRecord['value'] {
+  return overwritten(host, noBytes(host, key), 0, bytes);
 }
 
 /** Copies a string to a generation of its own. */

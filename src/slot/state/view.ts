@@ -93,7 +93,7 @@ export abstract class BaseView implements View, PageReader {
       (first, key) => Math.min(first, nextDeathMs(this, key)),
       Number.POSITIVE_INFINITY,
     );
-    return `${this.state.watches.marks.now()}:${untilMs}`;
+    return `${this.state.watches.mark()}:${untilMs}`;
   }
 
   isUnchanged(keys: readonly Buffer[], mark: string): boolean {

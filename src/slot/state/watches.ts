@@ -16,8 +16,10 @@ export interface ChangeListener {
 }
 
 export class Watches {
+  /** False until the first WATCH, mark or blocked client: until then `touched` need not be called. */
+  isInUse = false;
   /** Receives every change, too, for clients that are blocked on keys. */
-  waiting: ChangeListener | undefined;
+  private waiting: ChangeListener | undefined;
   /** Clients that keep copies of keys. */
   readonly readers = new KeyReaders();
   readonly marks = new ChangeMarks();
@@ -34,8 +36,20 @@ export class Watches {
     this.touchedAt.clear();
   }
 
+  listen(listener: ChangeListener): void {
+    this.isInUse = true;
+    this.waiting = listener;
+  }
+
+  /** The present moment, for `marks.isUnchanged`. */
+  mark(): string {
+    this.isInUse = true;
+    return this.marks.now();
+  }
+
   /** Returns a token for `isUntouched`. `untilMs`: when the first of the keys or their fields expires, since expiry counts as no touch. */
   watch(names: readonly string[], untilMs = Number.POSITIVE_INFINITY): string {
+    this.isInUse = true;
     for (const name of names) {
       const touchedAt = this.touchedAt.get(name) ?? this.count;
       this.touchedAt.delete(name);

@@ -46,7 +46,7 @@ import { type Changes, takeOver } from './remote-rows.js';
 import { editSparseBytes } from './sparse-bytes.js';
 import type { SlotState } from './state.js';
 import { editStream } from './stream-editor.js';
-import { editText, keptRecord } from './text.js';
+import { editText, inPages } from './text.js';
 import { editFields, editItems, editSorted, removeDeadFields } from './value-editors.js';
 import { BaseView } from './view.js';
 
@@ -91,7 +91,11 @@ export class WriteTxn extends BaseView implements Txn, PageHandle {
   put(key: Buffer, record: KeyRecord): void {
     const name = this.nameOf(key);
     if (this.live(key, name) === undefined) this.sizeChange++;
-    this.effects.set(name, keptRecord(this, key, record));
+    const isLong =
+      record.kind === 'string' &&
+      Buffer.isBuffer(record.value) &&
+      record.value.length > this.limits.stringBytesMax;
+    this.effects.set(name, isLong ? { ...record, value: inPages(this, key, record.value) } : record);
   }
 
   delete(key: Buffer): boolean {
@@ -250,7 +254,7 @@ export class WriteTxn extends BaseView implements Txn, PageHandle {
     const kept = this.keptLives();
     this.effects.each((record, name) => {
       this.state.publish(name, record, kept);
-      if (isTouch) this.state.watches.touched(name);
+      if (isTouch && this.state.watches.isInUse) this.state.watches.touched(name);
     });
     if (this.pageEffects !== undefined) this.publishPages(this.pageEffects, kept);
     if (this.internals !== undefined) this.publishInternals(this.internals.asMap());
