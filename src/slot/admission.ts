@@ -11,6 +11,7 @@
  * Invariants: a leader takes everything, a follower only reads that are meant for it; a request is refused only if nothing came or will
  * come of it; a session's requests pass each step in the order in which they arrived.
  */
+import { invariant } from '../assert.js';
 import { NOBODY } from '../raft/message.js';
 import { type BlockedChannels, BlockedClients, type BlockedHost } from './blocked/clients.js';
 import { type Group, keysNamedBy, namesNoKey } from './model/group.js';
@@ -114,6 +115,10 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
         this.admit(taken);
       }
     }
+    // Only the end of a barrier brings a lane here again.
+    invariant(held.length === 0 || lane.barriers > 0, 'requests are held behind no barrier', {
+      held: held.length,
+    });
     if (this.requests.queuedCount > before) this.slot.wakeToPropose();
   }
 

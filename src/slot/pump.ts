@@ -10,6 +10,7 @@
  *
  * Only slots that wait for the clock get every tick. Resting slots, of which there may be a thousand, are checked now and then for expired keys.
  */
+import { invariant } from '../assert.js';
 import { type Env, type Timer, TURN_BUDGET_MS } from '../env.js';
 import type { Binlog } from '../storage/binlog/binlog.js';
 import { SaveBatch } from './async/save-batch.js';
@@ -301,6 +302,7 @@ export class Pump<R> implements SlotPump<Slot<R>> {
 
   /** Called when a batch has ended: the next one may be formed. */
   private ended(done: readonly (() => void)[]): void {
+    invariant(this.batchesInFlight > 0, 'a batch ends that is not in flight');
     this.batchesInFlight--;
     if (this.closed) return;
     this.batchEnded = true;

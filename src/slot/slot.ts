@@ -289,6 +289,11 @@ export class Slot<R>
       appliedIndex,
       durableIndex,
     });
+    const { settledIndex } = this.applier;
+    invariant(appliedIndex <= settledIndex, 'a checkpoint holds uncommitted entries', {
+      appliedIndex,
+      settledIndex,
+    });
     this.durableIndex = appliedIndex;
     this.stored = { stateId, meta };
   }
@@ -493,6 +498,7 @@ export class Slot<R>
     const { appliedIndex: index, appliedTerm: term, configuration } = meta;
     const { settledIndex } = this.applier;
     invariant(index > settledIndex, 'a snapshot would undo committed entries', { index, settledIndex });
+    invariant(this.installs.isInstalling, 'memory switches to a snapshot without its mark', { index });
     this.earlyApply?.replaced({ index, term });
     this.freezer.drop();
     this.state.replace(stateId, meta.keys, resident);

@@ -5,6 +5,7 @@
  * command, whose effects begin anew. Commands already published stay published: they are done. Everything here depends
  * on the entry and the state alone, so that every replica ends up the same.
  */
+import { invariant } from '../../assert.js';
 import { type Random, seededRandom } from '../../random.js';
 import { argumentsOf, type CommandEntry, decodeEntry } from '../model/entry.js';
 import { type CommandGroup, type Group, keysOf } from '../model/group.js';
@@ -150,6 +151,8 @@ export class EntryRun<R> {
     const txn = this.newTxn();
     const removed = txn.removeDeadFields(keyOf(name), this.fieldsLeft);
     txn.commit(false);
+    const { fieldsLeft } = this;
+    invariant(removed <= fieldsLeft, 'an entry removes more fields than it may', { removed, fieldsLeft });
     this.fieldsLeft -= removed;
   }
 
@@ -182,6 +185,8 @@ export class EntryRun<R> {
   private applyGroup(group: Group): void {
     if (this.command === 0) this.host?.before(this, this.group);
     const replies = this.applied(group);
+    if (group.kind !== 'step' && replies.length !== group.commands.length)
+      invariant(false, 'commands and replies differ in number', { index: this.index, group: this.group });
     this.replies[this.group] = replies;
     this.before += replies.length;
     this.group++;

@@ -135,6 +135,7 @@ export class EarlyApply {
     const resident =
       stored === undefined ? noResident() : await loadResident(host.disks.engine, stored.stateId);
     if (host.isClosed) return;
+    invariant(this.isGoingBack, 'a snapshot was installed during a rollback', { replicaId: host.replicaId });
     this.goBackTo(stored, resident);
     this.isGoingBack = false;
     host.wake();

@@ -163,7 +163,8 @@ export class BlockedClients<R> {
   private looked(client: Client<R>, request: SlotRequest<R>, outcome: Outcome<R>): void {
     if (this.clients.get(client.id) !== client)
       return request.done(outcome.kind === 'done' ? NOT_LEADER : outcome);
-    const { wanted } = client;
+    const { wanted, id, state } = client;
+    invariant(state === 'looking', 'a client has moved on before its read ended', { id, state });
     const isThere = outcome.kind === 'done' && !this.rules.isNothing(outcome.replies[0]!);
     if (outcome.kind !== 'done' || (isThere && wanted.isRead)) {
       this.forget(client);
@@ -291,6 +292,8 @@ export class BlockedClients<R> {
         this.timer = this.slot.env.after(leftMs, () => this.expire());
         return;
       }
+      const { id, state } = client;
+      invariant(state === 'woken', 'a client times out that is not woken', { id, state });
       this.woken.delete(client);
       if (client.isTold) this.forget(client);
       else this.stayAfterAll(client);

@@ -1,4 +1,5 @@
 /** Lines of blocked clients: one for each key and queue (`Wanted.queue` in model/machine.ts). */
+import { invariant } from '../../assert.js';
 import { nameOf } from '../model/keys.js';
 
 export interface InLine {
@@ -27,7 +28,10 @@ export class Line<Client extends InLine> {
   }
 
   add(client: Client): void {
-    this.clients.splice(this.placeOf(client), 0, client);
+    const place = this.placeOf(client);
+    const { order } = client;
+    invariant(this.clients[place]?.order !== order, 'a client stands in a line twice', { order, place });
+    this.clients.splice(place, 0, client);
   }
 
   remove(client: Client): void {

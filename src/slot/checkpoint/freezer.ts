@@ -5,6 +5,7 @@
  * frozen waits for the commit, while the checkpoints of other slots go on. So the engine never holds what may yet be cut, and what a
  * checkpoint says of the members is what they were at its index, although they follow the commit.
  */
+import { invariant } from '../../assert.js';
 import type { Configuration } from '../../raft/message.js';
 import type { Applier } from '../apply/applier.js';
 import type { SlotClock } from '../model/stamp.js';
@@ -67,7 +68,9 @@ export class Freezer {
     const { applier, state, clock } = this;
     // While it catches up, the known members are those of a later index.
     if (applier.isMidEntry || applier.isCatchingUp) return undefined;
-    if (applier.index === durableIndex && !state.hasUnwritten) return undefined;
+    const { index } = applier;
+    invariant(index >= durableIndex, 'a state is older than its checkpoint', { index, durableIndex });
+    if (index === durableIndex && !state.hasUnwritten) return undefined;
     const meta = {
       appliedIndex: applier.index,
       appliedTerm: applier.term,

@@ -4,6 +4,7 @@
  * A garbage row marks each. The state's rows go first, synced, the marker last: a crash in between begins the state again.
  * Left out: when and how much (checkpoint.ts, between whose batches it runs).
  */
+import { invariant } from '../../assert.js';
 import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
 import { firstRows, nextRows } from '../../storage/engine/rows.js';
 import { nodeAreaRange, nodeKey, parseNodeKey, stateRange } from '../model/keys.js';
@@ -67,6 +68,7 @@ export class Garbage {
       nextRows(rows, CLEARED_ROWS, (key) => ({ kind: 'delete', key }));
     let batch = await next();
     while (batch.length > 0 && (await mayGoOn())) {
+      invariant(!this.reserved.has(stateId), 'a state is cleared that a snapshot is written to', { stateId });
       // Synced: the marker, which goes last, may not vanish before what it marks, and LevelDB promises that of no unsynced batch.
       await this.engine.write(batch, { sync: true });
       batch = await next();

@@ -5,6 +5,7 @@
  * a crash, and LevelDB promises that of no unsynced batch. A crash in between begins the generation again. One round runs at a time,
  * and never during a checkpoint of the same state.
  */
+import { invariant } from '../../assert.js';
 import { pushAll } from '../../lists.js';
 import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
 import { firstRows } from '../../storage/engine/rows.js';
@@ -188,6 +189,8 @@ class Steps {
 
   /** Adds pages, at most as many as there is `room`. False when no steps are left: then none of the last step's pages was removed. */
   async add(pages: readonly Buffer[]): Promise<boolean> {
+    const { room } = this;
+    invariant(pages.length <= room, 'a step of reclaiming is overfull', { pages: pages.length, room });
     pushAll(this.pages, pages);
     return this.room > 0 || this.take();
   }

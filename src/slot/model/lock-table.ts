@@ -1,4 +1,5 @@
 /** The owners of locked keys: a key has one owner, or any number of units that share it. */
+import { invariant } from '../../assert.js';
 
 export type LockMode = 'shared' | 'exclusive';
 
@@ -57,6 +58,7 @@ export class LockTable<Owner> {
   private remove(name: string, owner: Owner): void {
     const known = this.owners.get(name);
     if (known instanceof Holders) known.delete(owner);
+    else if (known !== owner) invariant(false, 'a key is released that has another owner, or none', { name });
     if (!(known instanceof Holders) || known.all.size === 0) this.owners.delete(name);
   }
 }

@@ -10,6 +10,7 @@
  * A session's later requests wait behind its earlier ones. A lock doesn't overtake an earlier request that waits for the same keys. A
  * request is refused at its deadline: the unit that has its keys may be waiting for a slot without a majority.
  */
+import { invariant } from '../../assert.js';
 import type { Timer } from '../../env.js';
 import { Queue } from '../../queue.js';
 import { type Group, keysNamedBy, namesNoKey } from '../model/group.js';
@@ -242,6 +243,9 @@ export class LockQueue<R> {
       one.taken.moveTo('arrived');
       this.check(one);
     }
+    // With a size of 0, requests go past this queue.
+    const { size, waiting } = this;
+    invariant(size === waiting.length, 'the lock queue has miscounted', { size, waiting: waiting.length });
   }
 
   /** Takes requests out of `waiting`. The caller counts them out of `size`. */
@@ -259,6 +263,7 @@ export class LockQueue<R> {
     const { session, group } = taken.request;
     if (taken.kind === 'write' && this.seesAll(group)) this.wholeSlotWrites += more;
     const count = (this.sessions.get(session) ?? 0) + more;
+    if (count < 0) invariant(false, 'a request leaves the lock queue twice', { session });
     if (count === 0) this.sessions.delete(session);
     else this.sessions.set(session, count);
   }

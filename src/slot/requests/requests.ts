@@ -65,6 +65,8 @@ export class Requests<R> {
   /** Answers a request that was counted in. */
   answer(taken: Taken<R>, outcome: Outcome<R>): void {
     if (taken.state === 'answered') return;
+    if (this.outstanding === 0)
+      invariant(false, 'a request is answered that was not counted', { state: taken.state });
     this.outstanding--;
     taken.answer(outcome);
   }
@@ -130,6 +132,12 @@ export class Requests<R> {
     const entry = this.takeLogged(index);
     if (entry === undefined) return;
     const at = { index, term };
+    if (entry.term === term && replies.length < entry.writes.length)
+      invariant(false, 'an entry has fewer replies than writes', {
+        index,
+        replies: replies.length,
+        writes: entry.writes.length,
+      });
     entry.writes.forEach((write, i) => {
       const outcome: Outcome<R> =
         entry.term === term ? { kind: 'done', replies: replies[i]!, at } : { kind: 'unknown' };
@@ -157,7 +165,8 @@ export class Requests<R> {
   /** Ends a write, which its deadline may have answered before. The reads that were parked behind it may run. */
   private settleWrite(write: TakenWrite<R>, outcome: Outcome<R>): void {
     const { lane } = write;
-    lane.writesSettled++;
+    if (++lane.writesSettled > lane.writesTaken)
+      invariant(false, 'a write is settled twice', { writesTaken: lane.writesTaken });
     this.answer(write, outcome);
     if (lane.readsOut === 0) return;
     for (const read of lane.openReads()) {
@@ -182,6 +191,7 @@ export class Requests<R> {
 
   /** Assigns all reads that arrived since the last read-index round to the round `context`. */
   askFor(context: number): void {
+    invariant(this.asked.get(context) === undefined, 'a read-index round begins twice', { context });
     const reads = this.asking.filter(isOpen);
     for (const read of reads) read.moveTo('asked');
     this.asked.set(context, reads);
@@ -243,6 +253,11 @@ export class Requests<R> {
     const { lane } = read;
     lane.readsOut--;
     if (read.isBarrier) lane.barriers--;
+    if (lane.barriers < 0 || lane.barriers > lane.readsOut)
+      invariant(false, 'a lane has miscounted its reads', {
+        barriers: lane.barriers,
+        readsOut: lane.readsOut,
+      });
     if (read.ranges !== undefined) this.slot.loader.ended(read);
     this.answer(read, outcome);
     if (lane.held.length > 0) this.admission.readAnswered(lane);

@@ -9,6 +9,7 @@
  * The transfer ends if a chunk comes out of order, or no message comes for too long. One step is worked on at a
  * time; what waits is bounded, as the sender's window is.
  */
+import { invariant } from '../../assert.js';
 import { FormatError } from '../../bytes.js';
 import type { Env, Timer } from '../../env.js';
 import { isDamage } from '../../storage/damage.js';
@@ -124,8 +125,12 @@ export class SnapshotReceiver {
 
   private async write(sequence: number, chunk: Buffer): Promise<void> {
     if (this.parts.diskLow()) return this.cancel('the disk is nearly full');
+    const { stateId, written } = this;
+    // Id 0 is the node's own area of the engine.
+    invariant(stateId !== 0, 'rows are written before their state is reserved', { sequence });
+    invariant(sequence === written + 1, 'chunks are written out of order', { sequence, written });
     const batch = this.rows.add(chunk).map(({ key, value }): EngineWrite => {
-      return { kind: 'put', key: keyInState(this.stateId, key), value };
+      return { kind: 'put', key: keyInState(stateId, key), value };
     });
     if (batch.length > 0) await this.parts.engine.write(batch, { sync: true, whenFull: 'reject' });
     this.written = sequence;
@@ -136,7 +141,8 @@ export class SnapshotReceiver {
     const { engine, begin } = this.parts;
     const same = this.rows.whole && this.rows.rows === rows && this.rows.checksum === checksum;
     if (!same) throw new FormatError(`${this.rows.rows} rows where ${rows} were sent, or other ones`);
-    const { stateId } = this;
+    const { stateId, sequence, written } = this;
+    invariant(written === sequence, 'a state is made whole before its last chunk', { sequence, written });
     const put = { kind: 'put', key: metaKey(stateId), value: encodeMeta(begin.meta) } as const;
     await engine.write([put], { sync: true, whenFull: 'reject' });
     const resident = await loadResident(engine, stateId);

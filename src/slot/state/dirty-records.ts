@@ -7,6 +7,7 @@
  * name costs as much as the rest of a small write, and a map for each hash slot would be one for each cached record.
  */
 
+import { invariant } from '../../assert.js';
 import type { ScanPosition } from '../model/txn.js';
 import { type CachedRecord, cachedBytes, hashPositionOf, placedHash14 } from './cached-record.js';
 import { OrderedNames } from './ordered-names.js';
@@ -31,6 +32,8 @@ export class DirtyRecords {
   /** Adds the newest version of a key's cached record; `before` is the one that it replaces in memory. */
   put(cached: CachedRecord, before: CachedRecord | undefined): void {
     const cachedRecords = this.rangeOf(placedHash14(cached) >>> RANGE_BITS);
+    if (cached.dirtyAt !== undefined)
+      invariant(false, 'a version of a record is added twice', { name: cached.name });
     const at = before?.dirtyAt;
     this.bytes += cachedBytes(cached);
     if (at !== undefined && cachedRecords[at] === before) {

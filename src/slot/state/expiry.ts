@@ -8,6 +8,7 @@
  * Entries stay when a key changes; a judge (the state's own record) decides when one's time has come. The order is total,
  * so that replicas remove alike, whatever each has in memory.
  */
+import { invariant } from '../../assert.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import { firstRows } from '../../storage/engine/rows.js';
 import { expiryKey, expiryRange, keyOf, nameOf, parseExpiryKey } from '../model/keys.js';
@@ -76,11 +77,12 @@ export class ExpiryWindow {
   /** Adds the entries from the horizon up to `next`; undefined: to the end. `unwritten` may hold any entries; those of this part are added. */
   extend(part: readonly Due[], next: Due | undefined, unwritten: Iterable<Due>): void {
     const from = this.first;
+    invariant(from !== undefined, 'expiries are loaded behind the last', { part: part.length });
     this.first = next;
     this.inOrder = [...this.inOrder.slice(this.at), ...part];
     this.at = 0;
     for (const due of unwritten) {
-      const belongs = from !== undefined && compare(due, from) >= 0;
+      const belongs = compare(due, from) >= 0;
       if (belongs && (next === undefined || compare(due, next) < 0)) this.push(due);
     }
     this.keepBound();

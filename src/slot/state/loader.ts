@@ -5,6 +5,7 @@
  * records for ever. So a run may exceed the pool's bound, and the pool shrinks in steps when it has ended. A read may hold no more than its
  * reply may be, and only one of a slot's reads at a time may go on beyond the slot's share. An entry never waits for other runs.
  */
+import { invariant } from '../../assert.js';
 import { ChurnMap } from '../../churn-map.js';
 import type { Env } from '../../env.js';
 import type { Engine } from '../../storage/engine/engine.js';
@@ -248,7 +249,8 @@ class Pins {
 
   ended(run: object): void {
     for (const name of this.byRun.get(run)?.names ?? []) {
-      const others = this.runs.get(name)! - 1;
+      const others = (this.runs.get(name) ?? 0) - 1;
+      if (others < 0) invariant(false, 'a name is unpinned twice', { name });
       if (others === 0) this.runs.delete(name);
       else this.runs.set(name, others);
     }

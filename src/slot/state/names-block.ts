@@ -6,6 +6,7 @@
  *
  *   row   u8 type, and 0x80 where it expires | u8 length of the rank, or 0xff and u32 | f64 expireAtMs, where it expires | rank
  */
+import { invariant } from '../../assert.js';
 import { packed, unpacked } from '../../bytes.js';
 import { MODULE_KINDS } from '../../module-kinds.js';
 import type { KeyRecord, ScanPosition, WantedName } from '../model/txn.js';
@@ -192,6 +193,8 @@ export class NamesBlock {
   }
 
   private cut(at: number, end: number): void {
+    if (end > this.usedBytes)
+      invariant(false, 'a name ends behind its block', { at, end, usedBytes: this.usedBytes });
     this.bytes.copyWithin(at, end, this.usedBytes);
     this.usedBytes -= end - at;
   }

@@ -173,6 +173,7 @@ export class PagePool {
   }
 
   freeze(): FrozenPages {
+    invariant(this.frozen === undefined, 'pages are frozen over others that are not written');
     const shelves = new Map<string, FrozenShelf>();
     for (const shelf of this.dirtyShelves) {
       shelves.set(shelf.generation.name, {
@@ -329,6 +330,8 @@ export class PagePool {
   }
 
   private drop(shelf: Shelf, page: PageNumber, cached: CachedPage): void {
+    if (shelf.dirty.get(page) === cached)
+      invariant(false, 'a page is dropped that is not written', { ...shelf.generation, page });
     shelf.pages.delete(page);
     shelf.bytes -= cached.bytes;
     this.bytes -= cached.bytes;

@@ -366,6 +366,8 @@ export class SlotState {
   }
 
   private drop(cached: CachedRecord): void {
+    if (this.dirty.has(cached))
+      invariant(false, 'a record is dropped that is not written', { name: cached.name });
     this.cachedRecords.delete(cached.name);
     this.recordsBytes -= cachedBytes(cached);
   }

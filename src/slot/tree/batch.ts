@@ -8,6 +8,7 @@
  * Pages that got small are not joined on the way: each is visited afterwards (splice.ts), and its neighbours are loaded before, all
  * of them together.
  */
+import { invariant } from '../../assert.js';
 import { type ByteList, type ListSlice, listOf, NO_BYTES, replacedIn, stringAt } from './byte-list.js';
 import { cutsOf, type Filling, fits, isSlim } from './cut.js';
 import {
@@ -101,6 +102,8 @@ export function changeKeys(
 ): ChangedTree {
   const pass = new Pass(pages, shape, root, changes);
   let top = pass.run();
+  const [keys, met] = [changes.length, pass.before.length];
+  invariant(met === keys, 'a pass has not met each key once', { keys, met });
   for (const key of pass.small) top = joinNeighbours(pages, shape, top, aimAtKey(key));
   return { root: top, before: pass.before };
 }

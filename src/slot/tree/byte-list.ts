@@ -9,6 +9,7 @@
  * A list never changes, and owns its memory: joining copies, so that a list keeps nothing larger alive (a log entry, a shared slab).
  * Strings given out are Buffers of their own, or parts of one that was made for them together.
  */
+import { invariant } from '../../assert.js';
 import { ownBytes, unpacked } from '../../bytes.js';
 
 export interface ByteList {
@@ -53,7 +54,7 @@ class Draft {
 
   constructor(
     private readonly count: number,
-    bytes: number,
+    private readonly bytes: number,
   ) {
     const isSmall = bytes + END_BYTES * count <= STRING_BYTES_MAX;
     this.base = isSmall ? END_BYTES * count : 0;
@@ -80,7 +81,10 @@ class Draft {
   }
 
   list(): ByteList {
-    const { count, ends, out } = this;
+    const { count, ends, out, added, used } = this;
+    // `out` is not cleared: what is left unfilled would hold other values' bytes.
+    if (added !== count || used !== this.bytes)
+      invariant(false, 'a list is not filled as planned', { count, added, bytes: this.bytes, used });
     const bytes = ends === undefined ? out.toString('latin1', 0, this.base + this.used) : out;
     return { count, bytes, ends };
   }

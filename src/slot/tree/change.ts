@@ -1,6 +1,7 @@
 /**
  * The changes that both kinds of tree make, as splices.
  */
+import { invariant } from '../../assert.js';
 import { pushAll } from '../../lists.js';
 import { listOf, replacedIn } from './byte-list.js';
 import { isSlim } from './cut.js';
@@ -33,6 +34,8 @@ export function replaceRow(
   removed: 0 | 1,
   added: readonly Uint8Array[],
 ): TreeRoot {
+  if (added.length % shape.width !== 0)
+    invariant(false, 'a part of an entry is added', { strings: added.length, width: shape.width });
   const leaf = path.length === 0 ? undefined : changedLeaf(shape, path, removed, added);
   if (leaf === undefined)
     return splice(pages, shape, root, path, removed === 0 ? path : pastIt(path), listOf(added));

@@ -4,6 +4,7 @@
  * A page whose content did not change is not written and keeps its number. Changed pages reuse the numbers of those that they replace
  * before new ones are allocated. Numbers that are left over are freed.
  */
+import { invariant } from '../../assert.js';
 import { listOf, NO_BYTES, stringAt } from './byte-list.js';
 import { cutsOf, type Filling } from './cut.js';
 import {
@@ -62,6 +63,9 @@ export class PageWriter {
       const number = kept[i] ?? this.write(spare.shift()?.number ?? this.allocate(), page);
       return { number, count: countOf(page), separator };
     });
+    const count = children.reduce((sum, child) => sum + child.count, 0);
+    if (count !== countOf(draft.page))
+      invariant(false, 'cutting a page changes its count', { before: countOf(draft.page), count });
     for (const { number } of spare) this.pages.free(number);
     return children;
   }
