@@ -257,13 +257,13 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
 
 /** Whether a slot owns the keys of a request. Its keys change only when it is split or merged. */
 export function isHere(
-  { bornWith, mergeTarget, interval }: OwnKeys,
+  { initialInterval, mergeTarget, interval }: OwnKeys,
   machine: Pick<StateMachine<unknown>, 'keys'>,
   { group, meant }: Pick<SlotRequest<unknown>, 'group' | 'meant'>,
 ): boolean {
   const isEmptied = mergeTarget?.hasAll === true;
   if (interval === undefined && meant === undefined && !isEmptied) return true;
-  const all = interval ?? bornWith;
+  const all = interval ?? initialInterval;
   const isOwn = (key: Buffer): boolean => !isEmptied && (all === undefined || hasKey(all, key));
   const isWhole = !isEmptied && isSame(meant, all);
   if (group.kind === 'step') {

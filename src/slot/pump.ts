@@ -18,9 +18,9 @@ import type { Slot } from './slot.js';
 import type { SlotPump } from './slot-parts.js';
 
 /** How often resting slots get a tick. */
-const RESTING_LOOK_MS = 250;
+const RESTING_TICK_MS = 250;
 /** The same for resting slots that have no keys to expire, as far as is known. */
-const IDLE_LOOK_MS = 1000;
+const IDLE_TICK_MS = 1000;
 
 /** With a tick this late the event loop has stood still, and messages that peers sent meanwhile are not read yet. */
 const STOOD_STILL_MS = 100;
@@ -35,8 +35,8 @@ export class Pump<R> implements SlotPump<Slot<R>> {
   private woken = new Set<Slot<R>>();
   /** Slots that may be waiting for the clock: checked at every tick. */
   private readonly awake = new Set<Slot<R>>();
-  private restingLookMs = 0;
-  private idleLookMs = 0;
+  private restingTickMs = 0;
+  private idleTickMs = 0;
   /** Called when a slot stops being awake. */
   onRest: (slot: Slot<R>) => void = () => {};
   /** Slots that could apply nothing in this turn: they come first in the next one. */
@@ -69,7 +69,7 @@ export class Pump<R> implements SlotPump<Slot<R>> {
   ) {}
 
   start(): void {
-    const delayMs = this.awake.size > 0 ? this.tickMs : RESTING_LOOK_MS;
+    const delayMs = this.awake.size > 0 ? this.tickMs : RESTING_TICK_MS;
     const dueMs = this.env.monotonicMs() + delayMs;
     this.timer = this.env.after(delayMs, () => {
       this.timer = undefined;
@@ -130,7 +130,7 @@ export class Pump<R> implements SlotPump<Slot<R>> {
   }
 
   /** Gives all slots that `run` wakes, such as by the frames of one message, one turn together and at once. Their proposals follow. */
-  together(run: () => void): void {
+  inOneTurn(run: () => void): void {
     this.gathering = true;
     try {
       run();
@@ -162,13 +162,13 @@ export class Pump<R> implements SlotPump<Slot<R>> {
       this.awake.delete(slot);
       this.onRest(slot);
     }
-    if (nowMs >= this.restingLookMs) this.tickResting(nowMs);
+    if (nowMs >= this.restingTickMs) this.tickResting(nowMs);
   }
 
   private tickResting(nowMs: number): void {
-    this.restingLookMs = nowMs + RESTING_LOOK_MS;
-    const isAll = nowMs >= this.idleLookMs;
-    if (isAll) this.idleLookMs = nowMs + IDLE_LOOK_MS;
+    this.restingTickMs = nowMs + RESTING_TICK_MS;
+    const isAll = nowMs >= this.idleTickMs;
+    if (isAll) this.idleTickMs = nowMs + IDLE_TICK_MS;
     for (const slot of this.slots)
       if ((isAll || nowMs >= slot.tickDueMs) && !this.awake.has(slot)) slot.tick(nowMs);
   }
@@ -306,7 +306,7 @@ export class Pump<R> implements SlotPump<Slot<R>> {
     this.batchesInFlight--;
     if (this.closed) return;
     this.batchEnded = true;
-    this.together(() => {
+    this.inOneTurn(() => {
       for (const each of done) each();
       // What waited for the batch is sent before anything new.
       this.turnEnded();

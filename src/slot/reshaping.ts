@@ -126,7 +126,7 @@ export class Reshaping<R> {
   /** Called in each turn, after entries were applied. */
   turn(): void {
     const { applier, serving, state } = this.slot;
-    if (state.own.isChanging && !applier.isAhead && !this.isAsked) {
+    if (state.own.isChanging && !applier.hasUncommitted && !this.isAsked) {
       this.isAsked = true;
       this.slot.report({ kind: 'handoverDue' });
     }

@@ -27,7 +27,7 @@ export class Serving<R> implements ApplyListener<R> {
   /** The newest term that this replica led. */
   private ledTerm = 0;
   /** The newest entry of that term whose messages were sent. */
-  private spokenIndex = 0;
+  private publishedIndex = 0;
 
   constructor(
     private readonly slot: ServedSlot<R>,
@@ -41,7 +41,7 @@ export class Serving<R> implements ApplyListener<R> {
     this.dueKeys = new DueKeys(state, clock, this.proposals, slot, slot.shared.duePace);
   }
 
-  private tellReaders(): void {
+  private sendInvalidations(): void {
     const { readers } = this.slot.state.watches;
     if (readers.isInUse && readers.hasNews) this.channels.invalidate(readers.takeNews());
   }
@@ -70,7 +70,7 @@ export class Serving<R> implements ApplyListener<R> {
       if (this.requests.hasReadyReads) this.admission.reads.serve(this.slot.applier.index);
     }
     if (this.acks.waiting.length > 0) this.acks.answerDue();
-    this.tellReaders();
+    this.sendInvalidations();
   }
 
   /** What is done before each write of an entry that this replica proposed; undefined for any other entry. */
@@ -94,34 +94,34 @@ export class Serving<R> implements ApplyListener<R> {
    */
   applied(entry: LogPlace, run: EntryRun<R> | undefined): void {
     const { index, term } = entry;
-    const speaks = run !== undefined && run.notices.length > 0 && this.speaksFor(entry);
+    const publishes = run !== undefined && run.notices.length > 0 && this.isPublisherOf(entry);
     // Answers are sent first: a client expects them before messages about its own changes.
     this.requests.applied(index, term, run?.replies ?? []);
     if (this.admission.lockQueue.size > 0) this.admission.lockQueue.recheck();
     this.slot.state.watches.readers.writer = '';
-    this.tellReaders();
-    if (!speaks) return;
-    this.spokenIndex = index;
+    this.sendInvalidations();
+    if (!publishes) return;
+    this.publishedIndex = index;
     this.channels.publish(this.slot.descriptor.groupId, run.notices);
   }
 
   isFollowed(entry: LogPlace): boolean {
-    return this.channels.keysAreFollowed() && this.speaksFor(entry);
+    return this.channels.keysAreFollowed() && this.isPublisherOf(entry);
   }
 
   partApplied(): void {
     this.requests.madeProgress();
   }
 
-  private speaksFor({ index, term }: LogPlace): boolean {
-    return term === this.ledTerm && index > this.spokenIndex;
+  private isPublisherOf({ index, term }: LogPlace): boolean {
+    return term === this.ledTerm && index > this.publishedIndex;
   }
 
   lead({ lastIndex, replacesLost }: RaftStatus): void {
     if (replacesLost) this.slot.shared.figures.elections++;
     this.slot.state.locks.goByState();
     this.ledTerm = this.slot.raft.term;
-    this.spokenIndex = 0;
+    this.publishedIndex = 0;
     // The former leader may have died with messages that it had not sent.
     if (this.channels.keysAreFollowed()) this.channels.publish(this.slot.descriptor.groupId, [ANY_KEY]);
     this.slot.state.watches.readers.allChanged();
@@ -154,7 +154,7 @@ export class Serving<R> implements ApplyListener<R> {
   close(): void {
     this.admission.lockQueue.refuseAll('notLeader');
     this.slot.state.watches.readers.allChanged();
-    this.tellReaders();
+    this.sendInvalidations();
     this.requests.close();
     this.acks.refuseAll();
     this.admission.blocked?.end();

@@ -66,7 +66,7 @@ export interface SlotPump<S> {
 export interface SlotDisks<S> {
   readonly binlog: Binlog;
   readonly engine: Engine;
-  readonly checkpointer: Pick<Checkpointer, 'mustWait' | 'aheadIsFull' | 'exclusive'>;
+  readonly checkpointer: Pick<Checkpointer, 'mustWait' | 'isUncommittedFull' | 'exclusive'>;
   /** `refuses`: the disks of the slot's group are too full for this write. */
   readonly pressure: { refuses(slot: S, group: Group): boolean };
 }

@@ -154,8 +154,8 @@ export class Slot<R>
   }
 
   /** True while the state has changes that are not committed yet. */
-  get isAhead(): boolean {
-    return this.applier.isAhead;
+  get hasUncommitted(): boolean {
+    return this.applier.hasUncommitted;
   }
 
   /** Takes a client's request; `expectedTerm` 0 accepts any term. A follower takes reads that are meant for it. */
@@ -181,7 +181,7 @@ export class Slot<R>
     if (isRaftDue) this.raft.tick(nowMs);
     requests.expire(nowMs);
     acks.expire(nowMs);
-    dueKeys.look();
+    dueKeys.checkDue();
     if (isRaftDue) this.wake();
   }
 
@@ -263,7 +263,7 @@ export class Slot<R>
       this.handle(ready, batch);
       owesAck ||= this.isAcknowledging(ready);
     }
-    this.earlyApply?.look();
+    this.earlyApply?.rollBackIfCut();
     if (!owesAck && !this.earlyApply?.isGoingBack) this.applier.turn();
     this.earlyApply?.decide();
     if (this.mayBeReshaping) this.reshaping.turn();
@@ -482,7 +482,7 @@ export class Slot<R>
     const { applier, earlyApply } = this;
     if (applier.isMidEntry || earlyApply?.isGoingBack || (this.mayBeReshaping && this.reshaping.holdsReads))
       return false;
-    return !applier.isAhead || this.isLeader;
+    return !applier.hasUncommitted || this.isLeader;
   }
 
   /** Whether a snapshot up to `index`, from the leader of `term`, is of use. */

@@ -13,7 +13,7 @@ test('written entries of an async table are applied in their order, also when a 
   const applied: number[] = [];
   const host = {
     mustWaitToApply: () => false,
-    disks: { checkpointer: { aheadIsFull: false } },
+    disks: { checkpointer: { isUncommittedFull: false } },
     mayApply: () => true,
     isTurnSpent: () => false,
     wake: () => {},

@@ -32,7 +32,7 @@ test('a leader answers what is in its file, before its sync and before anybody e
   await group.settle();
   assert.deepEqual(group.answers, ['set base 1 -> ok', 'set a 1 -> ok']);
   assert.ok(leader.events.at(-1) !== 'durable' && leader.events.includes('write entries'));
-  assert.equal(leader.slot.isAhead, true);
+  assert.equal(leader.slot.hasUncommitted, true);
 });
 
 test('of a quorum group nothing is answered so early', async () => {
@@ -57,7 +57,7 @@ test('its disk counts for the commit only once it is synced', async () => {
     lastIndex,
     'synced within a second, although nothing else came',
   );
-  assert.equal(leader.slot.isAhead, false);
+  assert.equal(leader.slot.hasUncommitted, false);
 });
 
 test('no majority, no writes for long: it steps down, and its log takes no more than its bound', async () => {
@@ -154,7 +154,7 @@ test('a former leader shows nothing that may yet be cut to readers of its own re
   const leader = await cutOff(group, 'set a lost');
   await group.clock.pass(4000);
   assert.equal(leader.slot.isLeader, false);
-  assert.equal(leader.slot.isAhead, true);
+  assert.equal(leader.slot.hasUncommitted, true);
   group.heal();
   for (let i = 0; i < 40; i++) {
     group.ask(leader, 'read', 'get a', { session: `reader ${i}`, here: true });

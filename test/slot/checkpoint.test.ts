@@ -19,7 +19,7 @@ function numberPages(bytesNow: () => number): PagePool {
 
 /** Its bytes are a number: what counts is when they are asked for. */
 class NumberSlot implements Checkpointed {
-  readonly isAhead = false;
+  readonly hasUncommitted = false;
   readonly state: Checkpointed['state'] & { unfrozenBytes: number; dirtyBytes: number };
   freezes = 0;
   refuses = false;

@@ -180,7 +180,7 @@ export interface Member {
   readonly events: string[];
   readonly fatal: string[];
   /** Tell the slot what the node's gauges would. */
-  readonly gauges: { diskLow: boolean; applyHeld: boolean; aheadIsFull: boolean };
+  readonly gauges: { diskLow: boolean; applyHeld: boolean; isUncommittedFull: boolean };
 }
 
 export class Group {
@@ -280,7 +280,7 @@ export class Group {
     const { env } = this.clock.env(id);
     const events: string[] = [];
     const fatal: string[] = [];
-    const gauges = { diskLow: false, applyHeld: false, aheadIsFull: false };
+    const gauges = { diskLow: false, applyHeld: false, isUncommittedFull: false };
     const event = (what: string): void => void events.push(what);
     const binlog = new HandBinlog(event);
     const engine = new MemoryEngine();
@@ -385,8 +385,8 @@ function gauged(
   return {
     checkpointer: {
       mustWait: () => gauges.applyHeld,
-      get aheadIsFull() {
-        return gauges.aheadIsFull;
+      get isUncommittedFull() {
+        return gauges.isUncommittedFull;
       },
       exclusive: (work) => checkpointer.exclusive(work),
     },

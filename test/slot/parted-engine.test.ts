@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { seededRandom } from '../../src/random.js';
-import { type Part, PartedEngine } from '../../src/slot/engine/parted-engine.js';
+import { PartedEngine, type StatePart } from '../../src/slot/engine/parted-engine.js';
 import { generationOfNumbers } from '../../src/slot/model/body.js';
 import { hash14 } from '../../src/slot/model/hash.js';
 import {
@@ -32,8 +32,8 @@ const [LEFT, RIGHT, WHOLE] = [7, 8, 9];
 interface Kind {
   readonly isByRange: boolean;
   positionOf(key: Buffer): Position;
-  readonly left: readonly Part[];
-  readonly right: readonly Part[];
+  readonly left: readonly StatePart[];
+  readonly right: readonly StatePart[];
 }
 
 const BY_HASH: Kind = {
@@ -63,7 +63,11 @@ const BY_RANGE: Kind = {
 const KINDS = [BY_HASH, BY_RANGE];
 
 /** All kinds of rows that a state may have, for keys of these parts. */
-function rowsOf(stateId: number, parts: readonly Part[], { isByRange, positionOf }: Kind): readonly Buffer[] {
+function rowsOf(
+  stateId: number,
+  parts: readonly StatePart[],
+  { isByRange, positionOf }: Kind,
+): readonly Buffer[] {
   const random = seededRandom(stateId);
   const keys = Array.from({ length: 400 }, () => Buffer.from(`key:${random.u32()}\0x`)).filter((key) =>
     parts.some((part) => isWithin(positionOf(key), part)),

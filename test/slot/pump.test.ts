@@ -91,7 +91,7 @@ test('whom a message wakes has its turn before the call returns, and proposes in
   const slot = stand.slot('a', undefined, 'record', undefined);
   await stand.turn();
   const from = stand.events.length;
-  stand.pump.together(() => stand.pump.wake(slot));
+  stand.pump.inOneTurn(() => stand.pump.wake(slot));
   assert.deepEqual(
     stand.events.slice(from),
     ['append hardState'],
@@ -100,7 +100,7 @@ test('whom a message wakes has its turn before the call returns, and proposes in
   assert.deepEqual(await stand.turn(), [], 'nobody proposes while the disk works');
   stand.binlog.flush();
   assert.deepEqual(await stand.turn(), ['a 1 let go', 'a proposes']);
-  stand.pump.together(() => stand.pump.wake(slot));
+  stand.pump.inOneTurn(() => stand.pump.wake(slot));
   assert.deepEqual(
     await stand.turn(),
     ['a proposes'],

@@ -47,7 +47,7 @@ test('a state that went back and catches up says nothing twice', async () => {
   await group.clock.pass(5000);
   group.heal();
   await group.clock.pass(5000);
-  assert.equal(leader.slot.isAhead, false);
+  assert.equal(leader.slot.hasUncommitted, false);
   assert.deepEqual(saidInAll(group), ['said a 1']);
 });
 

@@ -111,7 +111,7 @@ class Group {
       const timeMs = from.isHere ? from.clock.sharedMs : undefined;
       if (timeMs === undefined) continue;
       for (const to of this.members)
-        if (to !== from && to.isHere) to.clock.told(timeMs - DELAY_MS, from === this.leader);
+        if (to !== from && to.isHere) to.clock.reported(timeMs - DELAY_MS, from === this.leader);
     }
   }
 
@@ -220,7 +220,7 @@ test('a guess that nobody else went by is forgotten with the leadership', () => 
   clock.observe(400_000);
   clock.lead();
   clock.follow();
-  clock.told(500_000, false);
+  clock.reported(500_000, false);
   clock.lead();
   assert.equal(clock.nowMs(), 500_000);
 });
@@ -239,29 +239,29 @@ test('what a leader that nobody followed any more made of its wall clock is take
   clock.follow();
   assert.equal(clock.nowMs(), START_MS + 66_000);
   clock.wentBack(START_MS);
-  clock.told(START_MS + 60_000, true);
+  clock.reported(START_MS + 60_000, true);
   assert.equal(clock.nowMs(), START_MS + 60_000);
 });
 
 test('an old message takes back no more than slewing explains', () => {
   const clocks = new TwoClocks();
   const clock = new SlotClock(clocks.env);
-  clock.told(START_MS, true);
+  clock.reported(START_MS, true);
   clocks.pass(60_000);
-  clock.told(START_MS + 1000, true);
+  clock.reported(START_MS + 1000, true);
   assert.equal(clock.nowMs(), START_MS + 54_000);
 });
 
 test('who has just started goes by the newest of what the others tell, and not by the first, which may have been on its way for long', () => {
   const clocks = new TwoClocks();
   const clock = new SlotClock(clocks.env);
-  clock.told(START_MS - 8000, false);
-  clock.told(START_MS - 3000, false);
-  clock.told(START_MS, false);
-  clock.told(START_MS - 5000, false);
+  clock.reported(START_MS - 8000, false);
+  clock.reported(START_MS - 3000, false);
+  clock.reported(START_MS, false);
+  clock.reported(START_MS - 5000, false);
   assert.equal(clock.nowMs(), START_MS);
-  clock.told(START_MS, true);
-  clock.told(START_MS + 60_000, false);
+  clock.reported(START_MS, true);
+  clock.reported(START_MS + 60_000, false);
   assert.equal(
     clock.nowMs(),
     START_MS,
@@ -273,7 +273,7 @@ test('where no key expires nobody tells the time again, and who leads does not g
   for (const keysExpire of [true, false]) {
     const clocks = new TwoClocks();
     const clock = new SlotClock(clocks.env);
-    clock.told(START_MS - 5000, false);
+    clock.reported(START_MS - 5000, false);
     clocks.pass(6000);
     clock.lead(keysExpire);
     assert.equal(clock.stamp(), START_MS + (keysExpire ? 1000 : 6000));
@@ -285,7 +285,7 @@ test('who leads by a guess and stood still takes the newest of the messages that
   const clock = new SlotClock(clocks.env);
   clock.lead();
   clocks.pass(6000);
-  for (const ageMs of [5000, 3000, 1000, 0]) clock.told(START_MS + 6000 - ageMs, false);
+  for (const ageMs of [5000, 3000, 1000, 0]) clock.reported(START_MS + 6000 - ageMs, false);
   assert.equal(clock.nowMs(), START_MS + 6000);
 });
 
@@ -294,6 +294,6 @@ test('an old message from the leader does not take back what has passed since a 
   const clock = new SlotClock(clocks.env);
   clock.observe(START_MS);
   clocks.pass(1000);
-  clock.told(START_MS - 4000, true);
+  clock.reported(START_MS - 4000, true);
   assert.ok(clock.nowMs() >= START_MS + 900, `${clock.nowMs() - START_MS}`);
 });

@@ -222,7 +222,7 @@ function asyncSection(node: Node): Section {
   return [
     ['async_tables', tables.map(({ name }) => name).join(',')],
     ['async_replicas', String(slots.length)],
-    ['async_replicas_ahead', String(slots.filter((slot) => slot.isAhead).length)],
+    ['async_replicas_ahead', String(slots.filter((slot) => slot.hasUncommitted).length)],
     ['async_rollbacks', String(cuts.rollbacks)],
     ['async_writes_cut', String(cuts.writes)],
     ['async_keys_cut', String(cuts.keys)],

@@ -45,7 +45,7 @@ export class HeartbeatContent {
     if (nodeHeartbeat.mayReadOldMessages) return;
     for (const { groupId, timeMs } of frame.times) {
       const slot = this.replicas.get(groupId);
-      slot?.clock.told(timeMs, slot.leaderNodeId === peer);
+      slot?.clock.reported(timeMs, slot.leaderNodeId === peer);
     }
   }
 

@@ -30,7 +30,7 @@ export async function openReplica(
   const existing = stored && { keys: stored.meta.keys };
   const { groupId, tableId, isByRange = false } = descriptor;
   const state = new SlotState(engine, checkpointer.newStateId, stateId, existing, { groupId, isByRange });
-  state.own.bornWith = parts.intervalOf(groupId);
+  state.own.initialInterval = parts.intervalOf(groupId);
   if (stored !== undefined) await state.open();
   const machine = parts.machineIn({ tableId, groupId, isByRange, isLeader: () => slot.isLeader });
   const slot: NodeSlot = new Slot(replicaId, descriptor, state, stored?.meta, recovered, {

@@ -223,7 +223,7 @@ export class Replicas implements LocalSlots, ReplicaHost {
   }
 
   receiveAll(messages: readonly { readonly groupId: number; readonly message: Message }[]): void {
-    this.parts.pump.together(() => {
+    this.parts.pump.inOneTurn(() => {
       for (const { groupId, message } of messages)
         if (!this.view.isGivenUp(groupId, message.from)) this.receive(groupId, message);
     });

@@ -16,8 +16,8 @@
  */
 import { u32 } from '../../bytes.js';
 import type { Checkpointer } from '../../slot/checkpoint/checkpoint.js';
-import { bornPointer, type StoredState } from '../../slot/checkpoint/states.js';
-import type { Part, PartedEngine } from '../../slot/engine/parted-engine.js';
+import { type StoredState, splitPointer } from '../../slot/checkpoint/states.js';
+import type { PartedEngine, StatePart } from '../../slot/engine/parted-engine.js';
 import { initialConfiguration } from '../../slot/model/descriptor.js';
 import { internalKey, metaKey, nodeKey } from '../../slot/model/keys.js';
 import {
@@ -70,7 +70,7 @@ export function handOver(
         put(nodeKey('state', slot.replicaId), u32(kept.stateId)),
         taker === undefined
           ? put(nodeKey('garbage', given.stateId), NOTHING)
-          : put(nodeKey('state', taker.replicaId), bornPointer(given.stateId)),
+          : put(nodeKey('state', taker.replicaId), splitPointer(given.stateId)),
         ...withoutOwnRows(slot, meta),
       ];
     });
@@ -83,7 +83,7 @@ export function handOver(
     await give(engine, taker, { stateId: given.stateId, meta: metas.given });
     // Otherwise the new slot's first leader would use its own wall clock, and keys could expire early.
     const { sharedMs } = slot.clock;
-    if (sharedMs !== undefined) taker.clock.told(sharedMs, true);
+    if (sharedMs !== undefined) taker.clock.reported(sharedMs, true);
     return true;
   });
 }
@@ -180,12 +180,12 @@ function isOfBoth(name: string): boolean {
   return name === 'functions' || name.startsWith('script/') || name === LIVES;
 }
 
-function partsOf(engine: PartedEngine, { state }: NodeSlot): readonly Part[] {
+function partsOf(engine: PartedEngine, { state }: NodeSlot): readonly StatePart[] {
   return engine.partsOf(state.stateId, state.order.whole);
 }
 
 /** The parts of both slots, in key order. The target's interval already covers both. */
-function together(engine: PartedEngine, slot: NodeSlot, source: NodeSlot): readonly Part[] {
+function together(engine: PartedEngine, slot: NodeSlot, source: NodeSlot): readonly StatePart[] {
   const [whole, its] = [slot, source].map(({ state }) => state.own.all!) as [Interval, Interval];
   const own = partsOf(engine, slot);
   const before = within(own, { from: whole.from, to: its.from });
@@ -193,7 +193,7 @@ function together(engine: PartedEngine, slot: NodeSlot, source: NodeSlot): reado
   return [...before, ...within(partsOf(engine, source), its), ...behind];
 }
 
-function within(parts: readonly Part[], interval: Interval): readonly Part[] {
+function within(parts: readonly StatePart[], interval: Interval): readonly StatePart[] {
   return parts.map((one) => ({ ...one, ...overlapOf(one, interval) })).filter((one) => !isEmpty(one));
 }
 

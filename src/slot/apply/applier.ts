@@ -3,12 +3,12 @@
  * for other work of the event loop.
  *
  * Entries come from three places. Raft hands out what is committed. On the leader of an async group those of its term come
- * earlier, once they are written here: applied *ahead*, they are settled when Raft hands them out as well. And after the state
+ * earlier, once they are written here: applied *early*, they are settled when Raft hands them out as well. And after the state
  * went back to a checkpoint (early-apply.ts), what is committed behind it comes from the binlog once more.
  *
  * Invariants: `index` grows by one, but for a jump or a step back that replaces the whole state; settled <= committed, in order, and
  * reported once each; an entry that was begun is finished, or the state is dropped.
- * Left out: what follows from an entry (the slot), whether what was applied ahead is still in the log (the slot asks).
+ * Left out: what follows from an entry (the slot), whether what was applied early is still in the log (the slot asks).
  */
 import { invariant } from '../../assert.js';
 import { FEATURE_LEVEL } from '../../cluster/features.js';
@@ -25,8 +25,8 @@ export interface ApplierHost<R> extends Pace {
   readonly replicaId: number;
   readonly disks: {
     readonly binlog: Pick<Binlog, 'read'>;
-    /** `aheadIsFull`: as much as allowed is applied that no checkpoint may write yet. */
-    readonly checkpointer: { readonly aheadIsFull: boolean };
+    /** `isUncommittedFull`: as much as allowed is applied that no checkpoint may write yet. */
+    readonly checkpointer: { readonly isUncommittedFull: boolean };
   };
   readonly serving: ApplyListener<R>;
   /** True when no further entry may be begun. */
@@ -98,7 +98,7 @@ export class Applier<R> {
   }
 
   /** True while the state has changes that may still be cut from the log. */
-  get isAhead(): boolean {
+  get hasUncommitted(): boolean {
     return this.index > this.settledIndex;
   }
 
@@ -195,7 +195,9 @@ export class Applier<R> {
 
   private nextWritten(): BinlogEntry | undefined {
     const entry = this.written.first;
-    return entry?.index === this.index + 1 && !this.host.disks.checkpointer.aheadIsFull ? entry : undefined;
+    return entry?.index === this.index + 1 && !this.host.disks.checkpointer.isUncommittedFull
+      ? entry
+      : undefined;
   }
 
   /** Next entry to apply again. Bounds on dirty data don't hold it up: the data was dirty before, and no checkpoint can be written until it is done. */

@@ -2,7 +2,7 @@
  * What a replica does only in an async group. As a leader it answers before the majority has an entry. When entries are lost in a change of
  * leader, it undoes and counts them.
  *
- * Invariants: an entry is applied ahead of its commit only if this replica appended it as the leader of the current term, and only once it
+ * Invariants: an entry is applied before its commit only if this replica appended it as the leader of the current term, and only once it
  * is in the file. Raft's log is authoritative: as soon as it lacks an applied entry, the state is not used until it has been rolled back.
  */
 
@@ -54,14 +54,14 @@ export interface EarlyApplyHost {
 export class EarlyApply {
   /** True during a rollback: nothing reads the state in memory, applies to it or freezes it. */
   isGoingBack = false;
-  private readonly cuts: LostWrites;
+  private readonly lostWrites: LostWrites;
 
   constructor(
     private readonly host: EarlyApplyHost,
     /** Terms in which this replica led, as far as they still matter. */
     ledTerms: readonly number[],
   ) {
-    this.cuts = new LostWrites(
+    this.lostWrites = new LostWrites(
       ledTerms,
       (group) => keysOf(group, host.machine),
       (count) => host.report({ kind: 'writesLost', count }),
@@ -75,9 +75,9 @@ export class EarlyApply {
   handle(ready: Ready, records: BinlogRecord[], batch: SaveBatch): void {
     const { entries, status, messagesAfterSave, cut } = ready;
     const { raft, replicaId } = this.host;
-    if (cut.length > 0) this.cuts.cut(cut);
+    if (cut.length > 0) this.lostWrites.cut(cut);
     if (status?.role === 'leader') {
-      const terms = this.cuts.lead(status.term, raft.uncommitted());
+      const terms = this.lostWrites.lead(status.term, raft.uncommitted());
       records.push({ kind: 'led', replicaId, terms });
     }
     const isPlain = status === undefined && messagesAfterSave.length === 0 && entries.length > 0;
@@ -92,7 +92,7 @@ export class EarlyApply {
   }
 
   /** Begins a rollback if the log no longer has an entry that was applied early, as after a message from a newer leader. */
-  look(): void {
+  rollBackIfCut(): void {
     const { raft, applier } = this.host;
     const { index, term } = applier.reached;
     if (this.isGoingBack || index <= applier.settledIndex || raft.holds(index, term)) return;
@@ -103,12 +103,12 @@ export class EarlyApply {
   /** Called after applying: more entries may be settled. */
   decide(): void {
     const { raft, applier } = this.host;
-    this.cuts.decide({ index: applier.settledIndex, term: applier.settledTerm }, raft);
+    this.lostWrites.decide({ index: applier.settledIndex, term: applier.settledTerm }, raft);
   }
 
   /** A snapshot is about to replace log and state. */
   replaced(place: LogPlace): void {
-    this.cuts.replaced(place, this.host.raft);
+    this.lostWrites.replaced(place, this.host.raft);
     this.isGoingBack = false;
   }
 

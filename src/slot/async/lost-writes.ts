@@ -60,7 +60,7 @@ export class LostWrites {
       this.pending.delete(name);
       if (!log.holds(entry.index, entry.term)) lost.push(entry);
     }
-    this.tell(lost, []);
+    this.report(lost, []);
   }
 
   /** A snapshot at this place is about to replace the log. */
@@ -79,14 +79,14 @@ export class LostWrites {
       if (entry.index >= place.index) lost.push(entry);
       else doubtful.push(entry);
     }
-    this.tell(lost, doubtful);
+    this.report(lost, doubtful);
   }
 
   private own(entries: readonly BinlogEntry[]): BinlogEntry[] {
     return entries.filter(({ kind, term }) => kind === 'command' && this.ownTerms.includes(term));
   }
 
-  private tell(lost: readonly BinlogEntry[], doubtful: readonly BinlogEntry[]): void {
+  private report(lost: readonly BinlogEntry[], doubtful: readonly BinlogEntry[]): void {
     const groups = groupsOf(lost);
     const writes = commandsIn(groups);
     const doubtfulWrites = commandsIn(groupsOf(doubtful));

@@ -70,7 +70,7 @@ export interface Client<R> extends Waiter {
   /** An element arrived while the client's read was under way, so its lines must be checked again. */
   isMissing: boolean;
   wokenAtMs: number;
-  isTold: boolean;
+  isNotified: boolean;
 }
 
 export class BlockedClients<R> {
@@ -109,7 +109,7 @@ export class BlockedClients<R> {
       if (!this.mayWake(woken) || !this.serveLine(line, view, woken)) this.lines.touch(line.keyName);
     }
     for (const client of woken)
-      client.isTold = this.channels.wakeClient(this.slot.descriptor.groupId, client);
+      client.isNotified = this.channels.wakeClient(this.slot.descriptor.groupId, client);
     if (this.lines.hasChanged) this.slot.wakeLast();
   }
 
@@ -145,7 +145,7 @@ export class BlockedClients<R> {
     const client: Client<R> = {
       ...{ id, session: request.session, part: request.waits!, from: request.from },
       ...{ order: known?.order ?? ++this.arrivals, argv: argv!, wanted, lines: [], state: 'looking' },
-      ...{ promisedBy: undefined, isMissing: false, wokenAtMs: 0, isTold: false },
+      ...{ promisedBy: undefined, isMissing: false, wokenAtMs: 0, isNotified: false },
     };
     if (known !== undefined) {
       // The element that it was woken for stays promised to it.
@@ -177,7 +177,7 @@ export class BlockedClients<R> {
     if (isFree) this.wakeUp(client, line!);
     else this.stay(client);
     // A client that sent only a read learns from the reply that it is woken.
-    client.isTold = isFree;
+    client.isNotified = isFree;
     request.done(isFree ? outcome : { kind: 'done', replies: [this.rules.nothing] });
   }
 
@@ -295,7 +295,7 @@ export class BlockedClients<R> {
       const { id, state } = client;
       invariant(state === 'woken', 'a client times out that is not woken', { id, state });
       this.woken.delete(client);
-      if (client.isTold) this.forget(client);
+      if (client.isNotified) this.forget(client);
       else this.stayAfterAll(client);
     }
   }

@@ -44,7 +44,7 @@ export interface Checkpointed {
   readonly replicaId: number;
   readonly state: Reclaimable & { readonly dirtyBytes: number; readonly unfrozenBytes: number };
   /** True while the state has uncommitted changes: a checkpoint of all of it must wait. */
-  readonly isAhead: boolean;
+  readonly hasUncommitted: boolean;
   freeze(): { readonly frozen: FrozenState; readonly meta: StateMeta } | undefined;
   /** Called when the frozen state is in the engine. */
   checkpointed(meta: StateMeta, stateId: number): void;
@@ -93,7 +93,7 @@ export class Checkpointer {
   /** True while all slots together have more dirty than `dirtyBytesMax`, apart from what waits for commits: none may apply more. */
   private isNodeFull = false;
   /** True when so much waits for commits that nothing more may be applied early. */
-  aheadIsFull = false;
+  isUncommittedFull = false;
   /** How often `mustWait` was called. */
   private checks = 0;
 
@@ -205,13 +205,13 @@ export class Checkpointer {
     }
     // Summing all slots at every entry would cost more than applying it; a few entries more are no harm.
     const isDue = ++this.checks % (SUM_EVERY + (this.slots.size >> 2)) === 0;
-    if (!isDue && !this.isNodeFull && !this.aheadIsFull) return false;
-    const { dirtyBytes, aheadBytes } = this;
+    if (!isDue && !this.isNodeFull && !this.isUncommittedFull) return false;
+    const { dirtyBytes, uncommittedBytes } = this;
     const { dirtyBytesTarget, dirtyBytesMax } = this.settings;
     if (dirtyBytes > dirtyBytesTarget) void this.round();
     // A group without a majority must not hold up the others: what waits for a commit has a bound of its own.
-    this.aheadIsFull = aheadBytes > dirtyBytesTarget;
-    this.isNodeFull = dirtyBytes - aheadBytes > dirtyBytesMax;
+    this.isUncommittedFull = uncommittedBytes > dirtyBytesTarget;
+    this.isNodeFull = dirtyBytes - uncommittedBytes > dirtyBytesMax;
     return this.isNodeFull;
   };
 
@@ -221,9 +221,9 @@ export class Checkpointer {
     if (slot.freeze() !== undefined) void this.round();
   }
 
-  private get aheadBytes(): number {
+  private get uncommittedBytes(): number {
     let bytes = 0;
-    for (const slot of this.slots) if (slot.isAhead) bytes += slot.state.dirtyBytes;
+    for (const slot of this.slots) if (slot.hasUncommitted) bytes += slot.state.dirtyBytes;
     return bytes;
   }
 

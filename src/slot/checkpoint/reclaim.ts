@@ -19,7 +19,7 @@ const STEP_PAGES = 1000;
 /** All page numbers are below this. */
 const PAGES_MAX = 2 ** 32 - 1;
 /** Pages that are looked for at a time: a small collection has no more. */
-const LOOK_PAGES = 16;
+const FOUND_PAGES_MAX = 16;
 /** Generations whose rows are removed together. */
 const LIVES_MAX = 64;
 /** How often one round looks for reclaim rows. */
@@ -142,14 +142,14 @@ class NumbersInUse {
   async more(most: number): Promise<boolean> {
     this.found = [];
     if (this.isLast) return false;
-    await this.look(Math.min(most, LOOK_PAGES));
+    await this.findPages(Math.min(most, FOUND_PAGES_MAX));
     if (this.isLast) return this.found.length > 0;
     const guessed = Math.min(this.inRow, most - this.found.length, PAGES_MAX - this.next);
     for (let count = 0; count < guessed; count++) this.take(this.next);
     return true;
   }
 
-  private async look(count: number): Promise<void> {
+  private async findPages(count: number): Promise<void> {
     const from = pageKey(this.stateId, this.generation, this.next);
     const range = { ...generationRange(this.stateId, this.generation), from, keysOnly: true } as const;
     const pages = await firstRows(this.engine, range, count, pageOfKey);

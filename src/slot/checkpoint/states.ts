@@ -20,11 +20,11 @@ export interface StoredState {
   readonly stateId: number;
   readonly meta: StateMeta;
   /** The replica was made by a split: its log begins after that, and the binlog may not have this yet. */
-  readonly isBorn?: true;
+  readonly isFromSplit?: true;
 }
 
 /** The pointer of a replica made by a split, until its first checkpoint. Earlier versions refuse an engine with such rows. */
-export function bornPointer(stateId: number): Buffer {
+export function splitPointer(stateId: number): Buffer {
   return Buffer.concat([u32(stateId), Buffer.from([1])]);
 }
 
@@ -50,11 +50,11 @@ export async function readStoredStates(engine: Engine): Promise<StoredStates> {
     pointers.map(([, stateId]) => stateId),
   );
   const byReplica = new Map<number, StoredState>();
-  for (const [replicaId, stateId, isBorn] of pointers) {
+  for (const [replicaId, stateId, isFromSplit] of pointers) {
     const stored = metas.get(stateId);
     if (stored === undefined)
       throw new DamageError(`engine: state ${stateId} of replica ${replicaId} has no meta`);
-    byReplica.set(replicaId, isBorn ? { ...stored, isBorn } : stored);
+    byReplica.set(replicaId, isFromSplit ? { ...stored, isFromSplit } : stored);
   }
   const garbage = (await rowsOf(engine, 'garbage')).map(([stateId]) => stateId);
   const counter = await engine.get(nodeKey('counter', 0));
@@ -85,7 +85,7 @@ export function appliedIn(states: StoredStates): (replica: MarkedReplica) => num
 }
 
 export function isUnbegun({ snapshot }: Pick<MarkedReplica, 'snapshot'>, stored: StoredState): boolean {
-  return stored.isBorn === true && snapshot === undefined;
+  return stored.isFromSplit === true && snapshot === undefined;
 }
 
 /** Moves pointers to the states that their marks name, and returns the state that each replica goes on from. */

@@ -42,7 +42,7 @@ import {
 import { RowsInOrder, type Source } from './rows-in-order.js';
 
 /** An interval of keys, and the state id under which their rows lie. */
-export interface Part extends Interval {
+export interface StatePart extends Interval {
   readonly under: number;
 }
 
@@ -58,7 +58,7 @@ export class PartedEngine implements Engine {
   /** `parted` are the parts that `open` has found. */
   constructor(
     private readonly engine: Engine,
-    private readonly parted = new Map<number, readonly Part[]>(),
+    private readonly parted = new Map<number, readonly StatePart[]>(),
   ) {}
 
   static async open(engine: Engine): Promise<PartedEngine> {
@@ -70,12 +70,12 @@ export class PartedEngine implements Engine {
   }
 
   /** A state's parts, in order. `whole` is the interval of the whole table. */
-  partsOf(stateId: number, whole: Interval): readonly Part[] {
+  partsOf(stateId: number, whole: Interval): readonly StatePart[] {
     return this.parted.get(stateId) ?? [{ ...whole, under: stateId }];
   }
 
   /** Sets where the state's rows lie from now on. The writes belong into the batch that first names the state. */
-  lay(stateId: number, parts: readonly Part[]): readonly EngineWrite[] {
+  lay(stateId: number, parts: readonly StatePart[]): readonly EngineWrite[] {
     for (const left of this.left) this.parted.delete(left);
     this.left.clear();
     this.parted.set(stateId, parts);
@@ -177,7 +177,7 @@ export function positionOfRow(row: Buffer, byName: boolean): Position | undefine
 }
 
 /** The engine's ranges that hold a range of the state's rows, in order. */
-function sourcesOf(stateId: number, parts: readonly Part[], range: EngineRange): Source[] {
+function sourcesOf(stateId: number, parts: readonly StatePart[], range: EngineRange): Source[] {
   const ids = [...new Set(parts.map(({ under }) => under))];
   const byName = isByName(parts[0]!.from);
   const isOwn =
@@ -238,7 +238,7 @@ function withState(key: Buffer, stateId: number): Buffer {
 }
 
 /** For each part: its interval (position.ts) | u32 under. */
-function encodeParts(parts: readonly Part[]): Buffer {
+function encodeParts(parts: readonly StatePart[]): Buffer {
   const out = new ByteWriter();
   for (const part of parts) {
     encodeInterval(out, part);
@@ -247,9 +247,9 @@ function encodeParts(parts: readonly Part[]): Buffer {
   return out.finish();
 }
 
-function decodeParts(bytes: Buffer): readonly Part[] {
+function decodeParts(bytes: Buffer): readonly StatePart[] {
   const input = new ByteReader(bytes);
-  const parts: Part[] = [];
+  const parts: StatePart[] = [];
   while (input.remaining > 0) parts.push({ ...decodeInterval(input), under: input.u32() });
   return parts;
 }

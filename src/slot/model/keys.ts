@@ -20,15 +20,15 @@ const INTERNAL_AREA = 0xa000;
 const META_AREA = 0xffff;
 
 /** Where a key stands in hash order. */
-export interface Place {
+export interface KeyHashes {
   readonly hash14: number;
   readonly hash32: number;
 }
 
 /** In a table by range both hashes are 0, so that keys sort by name. */
-const NO_HASHES: Place = { hash14: 0, hash32: 0 };
+const NO_HASHES: KeyHashes = { hash14: 0, hash32: 0 };
 
-export function placeOf(key: Buffer, isByRange = false): Place {
+export function placeOf(key: Buffer, isByRange = false): KeyHashes {
   return isByRange ? NO_HASHES : { hash14: hash14(key), hash32: hash32(key) };
 }
 
@@ -43,7 +43,7 @@ export function keyOf(name: string): Buffer {
 }
 
 /** The scan position of a place: below 2^46, in hash order. */
-export function positionOf(place: Place): number {
+export function positionOf(place: KeyHashes): number {
   return place.hash14 * 4294967296 + place.hash32;
 }
 
@@ -77,7 +77,7 @@ export function scoreOfSortKey(bytes: Buffer): number {
 /** A shared scratch buffer: allocating one for each member would double the time to read a large sorted set. */
 const SCORE = Buffer.alloc(8);
 
-export function recordKey(stateId: number, place: Place, key: Buffer): Buffer {
+export function recordKey(stateId: number, place: KeyHashes, key: Buffer): Buffer {
   const out = Buffer.allocUnsafe(12 + key.length + countZeros(key));
   out.writeUInt32BE(stateId, 0);
   out.writeUInt16BE(place.hash14, 4);
@@ -92,7 +92,7 @@ export function rowName(key: Buffer, isByRange: boolean): Buffer {
 }
 
 /** The key and its place, out of a record's engine key. */
-export function parseRecordKey(bytes: Buffer): { readonly key: Buffer; readonly place: Place } {
+export function parseRecordKey(bytes: Buffer): { readonly key: Buffer; readonly place: KeyHashes } {
   const place = { hash14: bytes.readUInt16BE(4), hash32: bytes.readUInt32BE(6) };
   return { key: unescapeKey(bytes, 10), place };
 }

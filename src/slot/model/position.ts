@@ -97,9 +97,9 @@ export function encodePosition(out: ByteWriter, position: Position): void {
 }
 
 export function decodePosition(input: ByteReader): Position {
-  const told = input.u16();
-  if (told === END_OF_NAMES) return BEHIND_NAMES;
-  return told === NAME ? input.latin1() : told;
+  const written = input.u16();
+  if (written === END_OF_NAMES) return BEHIND_NAMES;
+  return written === NAME ? input.latin1() : written;
 }
 
 export function encodeInterval(out: ByteWriter, { from, to }: Interval): void {

@@ -38,7 +38,7 @@ export class SlotClock {
   /** When this clock last agreed with the group's, on the monotonic clock; undefined: not since this process started. */
   private sharedAtMs: number | undefined;
   /** True if that time came from a follower, perhaps in an old message: further reports are accepted until the leader sends one. */
-  private isHearsay = false;
+  private isFromFollower = false;
   private isLeading = false;
   /** The newest stamp that this leader has made. */
   private madeMs = 0;
@@ -72,20 +72,20 @@ export class SlotClock {
   settled(): void {
     if (!this.isLeading) return;
     this.sharedAtMs = this.env.monotonicMs();
-    this.isHearsay = false;
+    this.isFromFollower = false;
   }
 
   /** Takes in another member's `sharedMs`, as it was when the message was sent. */
-  told(timeMs: number, byLeader: boolean): void {
+  reported(timeMs: number, byLeader: boolean): void {
     const { sharedAtMs } = this;
-    if (sharedAtMs !== undefined && !this.isHearsay && (this.isLeading || !byLeader)) return;
+    if (sharedAtMs !== undefined && !this.isFromFollower && (this.isLeading || !byLeader)) return;
     const monotonicMs = this.env.monotonicMs();
     let backMsMax = Number.POSITIVE_INFINITY;
     if (sharedAtMs !== undefined) backMsMax = byLeader ? SLEW * (monotonicMs - sharedAtMs) : 0;
     const leastMs = Math.max(this.stampMs, this.leastAt(monotonicMs));
     this.set(Math.max(timeMs, leastMs, this.countedMs(monotonicMs) - backMsMax), monotonicMs);
     this.sharedAtMs = monotonicMs;
-    this.isHearsay = !byLeader;
+    this.isFromFollower = !byLeader;
   }
 
   /** Until `follow`, this member's stamps are slot time. */
@@ -93,7 +93,7 @@ export class SlotClock {
     if (this.isLeading) return;
     const atMs = this.env.monotonicMs();
     const countedMs = this.countedMs(atMs);
-    const isGuess = this.sharedAtMs === undefined || (this.isHearsay && !keysExpire);
+    const isGuess = this.sharedAtMs === undefined || (this.isFromFollower && !keysExpire);
     this.set(isGuess ? Math.max(countedMs, this.env.wallMs()) : countedMs, atMs);
     this.isLeading = true;
     this.madeMs = this.stampMs;

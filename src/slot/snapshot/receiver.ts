@@ -39,7 +39,7 @@ export interface SnapshotReceiverParts {
 /** Most chunks that wait to be written; a sender's window is smaller. */
 export const RECEIVED_CHUNKS_MAX = 64;
 /** Checks within each `silenceMs`: for a silent sender or, during the installation, to send it a sign of life. */
-const LOOKS_A_SILENCE = 4;
+const CHECKS_PER_SILENCE = 4;
 
 export class SnapshotReceiver {
   bytes = 0;
@@ -56,7 +56,7 @@ export class SnapshotReceiver {
   private left = false;
   private heardMs: number;
   private work: Promise<void> = Promise.resolve();
-  private looking: Timer | undefined;
+  private silence: Timer | undefined;
   private finish: (installed: boolean) => void = () => {};
 
   constructor(private readonly parts: SnapshotReceiverParts) {
@@ -77,9 +77,9 @@ export class SnapshotReceiver {
     const over = new Promise<boolean>((resolve) => {
       this.finish = resolve;
     });
-    this.look();
+    this.watchSilence();
     this.enqueue(() => this.reserve());
-    const installed = await over.finally(() => this.looking?.cancel());
+    const installed = await over.finally(() => this.silence?.cancel());
     // Wait for a write that is under way: it must not land after the state is cleared.
     await this.work;
     if (!this.left) this.parts.checkpointer.releaseState(this.stateId);
@@ -180,13 +180,13 @@ export class SnapshotReceiver {
     this.work.catch(() => this.finish(false));
   }
 
-  private look(): void {
+  private watchSilence(): void {
     const { env, silenceMs } = this.parts;
-    this.looking = env.after(silenceMs / LOOKS_A_SILENCE, () => {
+    this.silence = env.after(silenceMs / CHECKS_PER_SILENCE, () => {
       // The sender sends nothing while it waits for the installation. So this side sends acknowledgements to show that it is alive.
       if (this.complete) this.acknowledge();
       else if (env.monotonicMs() - this.heardMs >= silenceMs) this.cancel('nothing heard');
-      this.look();
+      this.watchSilence();
     });
   }
 }

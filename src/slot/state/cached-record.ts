@@ -3,7 +3,7 @@
  */
 import { ownBytes, packed, unpacked } from '../../bytes.js';
 import { bodyBytes, type Generation, PAGED_BYTES, timesOf } from '../model/body.js';
-import { keyOf, type Place, placeOf, positionOf } from '../model/keys.js';
+import { type KeyHashes, keyOf, placeOf, positionOf } from '../model/keys.js';
 import type { BytesRecord, CollectionRecord, KeyRecord, RowsRecord, StringRecord } from '../model/txn.js';
 
 /** A new version of a key is a new cached record; only what is derived or learned later is filled in. */
@@ -115,7 +115,7 @@ export function placedHash14(cached: CachedRecord): number {
   return cached.hash14;
 }
 
-export function placeOfRecord(cached: CachedRecord): Place {
+export function placeOfRecord(cached: CachedRecord): KeyHashes {
   return { hash14: placedHash14(cached), hash32: cached.hash32 >>> 0 };
 }
 

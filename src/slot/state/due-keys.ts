@@ -87,7 +87,7 @@ export class DueKeys {
   }
 
   /** Asks for an entry when keys are due and nothing else moves slot time. */
-  look(): void {
+  checkDue(): void {
     if (!this.isWatching || !this.pace.isOn) return;
     this.expiry.tidy(this.state.judgeDue);
     if (this.expiry.nextMs > this.clock.nowMs()) return;
@@ -106,7 +106,7 @@ export class DueKeys {
       this.pace.turnEnded();
     }
     this.isBehind = this.expiry.nextMs <= this.clock.lastStampMs;
-    if (this.isBehind) this.look();
+    if (this.isBehind) this.checkDue();
   }
 
   private get expiry(): ExpiryWindow {

@@ -51,7 +51,7 @@ export class NamesBlock {
   /** True when it was read since the last search for blocks to evict: it stays this time. */
   isUsed = true;
 
-  /** The block knows every key from one rank on and before another; `to` undefined: to the slot's end. `pin`: the run that it was loaded for (pins.ts). */
+  /** The block knows every key from one rank on and before another; `to` undefined: to the slot's end. `pin`: the run that it was loaded for (loader.ts). */
   constructor(
     readonly isByRange: boolean,
     readonly from: Buffer,

@@ -22,7 +22,7 @@ const NAMES = [INTERVAL, NEW_SLOT, MERGE_TARGET, MERGE_SOURCE, LIVES, EXPECTED_S
 
 export class OwnKeys {
   /** The interval of keys that it had when its table was made; undefined when the table has no other slots. */
-  bornWith: Interval | undefined;
+  initialInterval: Interval | undefined;
   /** The interval since it was split or merged. */
   interval: Interval | undefined;
   /** The new group of a split, which has to take over its keys. */
@@ -39,7 +39,7 @@ export class OwnKeys {
   livesBefore = 0;
 
   get all(): Interval | undefined {
-    return this.interval ?? this.bornWith;
+    return this.interval ?? this.initialInterval;
   }
 
   /** Its keys are on their way to another group. */

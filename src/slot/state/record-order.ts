@@ -2,7 +2,7 @@
  * The order of a slot's records in memory and in the engine: hash order, or in a table by range the order of their names. Also what is remembered of
  * names for that order.
  */
-import { type Place, placeOf } from '../model/keys.js';
+import { type KeyHashes, placeOf } from '../model/keys.js';
 import { ALL_HASH_SLOTS, ALL_NAMES, type Interval, isWithin } from '../model/position.js';
 import type { ScanPosition } from '../model/txn.js';
 import {
@@ -33,7 +33,7 @@ export class RecordOrder {
     this.place = isByRange ? NOT_HASHED : UNPLACED;
   }
 
-  placeOf = (key: Buffer): Place => placeOf(key, this.isByRange);
+  placeOf = (key: Buffer): KeyHashes => placeOf(key, this.isByRange);
 
   positionOf(cached: CachedRecord): ScanPosition {
     return this.isByRange ? cached.name : hashPositionOf(cached);

@@ -91,7 +91,7 @@ export function encodeEffects({ records, lives }: Changes): Buffer {
 export function takeOver(host: EditHost, effects: Buffer, nowMs: number): void {
   if (keysIn(effects) === 0) return;
   const input = new ByteReader(effects);
-  const born = new Map<string, Generation>();
+  const ownGenerations = new Map<string, Generation>();
   for (let left = input.varint(); left > 0; left--) {
     const key = input.bytes();
     const record = input.u8() === 1 ? decodeRecord(input.bytes()) : undefined;
@@ -100,15 +100,19 @@ export function takeOver(host: EditHost, effects: Buffer, nowMs: number): void {
     else
       host.put(
         key,
-        withOwnGeneration(record, (generation) => bornAs(host, key, generation, born)),
+        withOwnGeneration(record, (generation) => ownGenerationFor(host, key, generation, ownGenerations)),
       );
   }
-  for (let left = input.varint(); left > 0; left--) takeOverPages(host, input, born);
+  for (let left = input.varint(); left > 0; left--) takeOverPages(host, input, ownGenerations);
 }
 
-function takeOverPages(host: EditHost, input: ByteReader, born: ReadonlyMap<string, Generation>): void {
+function takeOverPages(
+  host: EditHost,
+  input: ByteReader,
+  ownGenerations: ReadonlyMap<string, Generation>,
+): void {
   const named = generationOfNumbers(input.varint(), input.varint(), decodePosition(input));
-  const generation = born.get(named.name) ?? named;
+  const generation = ownGenerations.get(named.name) ?? named;
   const newFrom = input.varint();
   for (let left = input.varint(); left > 0; left--) {
     const page = input.varint();
@@ -117,15 +121,15 @@ function takeOverPages(host: EditHost, input: ByteReader, born: ReadonlyMap<stri
   }
 }
 
-function bornAs(
+function ownGenerationFor(
   host: EditHost,
   key: Buffer,
   generation: Generation,
-  born: Map<string, Generation>,
+  ownGenerations: Map<string, Generation>,
 ): Generation {
   if (generation.index > 0) return generation;
   const own = host.newGeneration(key);
-  born.set(generation.name, own);
+  ownGenerations.set(generation.name, own);
   return own;
 }
 

@@ -173,36 +173,36 @@ class Splice {
     this.firstRow = this.left[depth - 1]!.row;
     this.lastRow = this.right[depth - 1]!.row;
     const replaced = this.replacedAt(depth);
-    const wantsCompany = this.wantsCompany(depth, draft.page);
-    const company = wantsCompany
-      ? this.takeCompany(depth, draft, replaced)
+    const mustJoin = this.mustJoin(depth, draft.page);
+    const joined = mustJoin
+      ? this.withNeighbours(depth, draft, replaced)
       : this.joinEnds(depth, draft, replaced);
-    if (company !== draft) this.stranded ??= this.lonely;
-    else if (wantsCompany && rowsOf(draft.page) > 0) this.lonely ??= rankOf(this.left.slice(0, depth));
-    return this.writer.store(company, replaced, company === draft ? this.fillingAt(depth) : 'even');
+    if (joined !== draft) this.stranded ??= this.lonely;
+    else if (mustJoin && rowsOf(draft.page) > 0) this.lonely ??= rankOf(this.left.slice(0, depth));
+    return this.writer.store(joined, replaced, joined === draft ? this.fillingAt(depth) : 'even');
   }
 
-  private takeCompany(depth: number, draft: Draft, replaced: Replaced[]): Draft {
-    let company = draft;
+  private withNeighbours(depth: number, draft: Draft, replaced: Replaced[]): Draft {
+    let joined = draft;
     for (const mustFit of [true, false]) {
       for (const side of SIDES) {
-        const other = this.isUnderfull(company.page) ? this.neighbour(side, depth) : undefined;
+        const other = this.isUnderfull(joined.page) ? this.neighbour(side, depth) : undefined;
         if (other === undefined) continue;
-        const helps = mustFit ? this.fitTogether(side, company, other) : rowsOf(other.page) > 1;
-        if (helps) company = this.takeIn(side, company, other, replaced);
+        const helps = mustFit ? this.fitTogether(side, joined, other) : rowsOf(other.page) > 1;
+        if (helps) joined = this.takeIn(side, joined, other, replaced);
       }
     }
-    return company;
+    return joined;
   }
 
   private joinEnds(depth: number, draft: Draft, replaced: Replaced[]): Draft {
-    let company = draft;
+    let joined = draft;
     for (const [side, end] of this.smallEnds(depth, draft.page)) {
       const other = this.neighbour(side, depth);
       if (other === undefined || sizeOf(other.page) + end > this.shape.pageBytesTarget) continue;
-      company = this.takeIn(side, company, other, replaced);
+      joined = this.takeIn(side, joined, other, replaced);
     }
-    return company;
+    return joined;
   }
 
   /** The sizes of the outer pieces that a leaf's content will be cut into, where they are underfull. */
@@ -256,7 +256,7 @@ class Splice {
     return { page, separator: first.separator };
   }
 
-  private wantsCompany(depth: number, page: TreePage): boolean {
+  private mustJoin(depth: number, page: TreePage): boolean {
     const left = this.left[depth]!;
     const shrank = left.number !== this.right[depth]!.number || sizeOf(page) < sizeOf(left.page);
     return (shrank || this.visits) && this.isUnderfull(page);
@@ -275,7 +275,7 @@ class Splice {
   private nameNeighbours({ page }: Draft): void {
     const depthOfLeaf = this.leafDepth;
     if (depthOfLeaf === 0) return;
-    const sides = this.wantsCompany(depthOfLeaf, page)
+    const sides = this.mustJoin(depthOfLeaf, page)
       ? SIDES
       : this.smallEnds(depthOfLeaf, page).map(([side]) => side);
     const wanted = sides.map((side) => this.beside(side, depthOfLeaf).number);

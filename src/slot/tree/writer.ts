@@ -54,19 +54,19 @@ export class PageWriter {
   /** Stores a content as pages, and frees the replaced pages whose numbers it doesn't reuse. */
   store(draft: Draft, replaced: readonly Replaced[], filling: Filling): Child[] {
     const drafts = this.cut(draft, filling);
-    const spare = [...replaced];
+    const unused = [...replaced];
     const kept = drafts.map(({ page }) => {
-      const same = spare.findIndex((old) => samePage(old.page, page));
-      return same < 0 ? undefined : spare.splice(same, 1)[0]!.number;
+      const same = unused.findIndex((old) => samePage(old.page, page));
+      return same < 0 ? undefined : unused.splice(same, 1)[0]!.number;
     });
     const children = drafts.map(({ page, separator }, i) => {
-      const number = kept[i] ?? this.write(spare.shift()?.number ?? this.allocate(), page);
+      const number = kept[i] ?? this.write(unused.shift()?.number ?? this.allocate(), page);
       return { number, count: countOf(page), separator };
     });
     const count = children.reduce((sum, child) => sum + child.count, 0);
     if (count !== countOf(draft.page))
       invariant(false, 'cutting a page changes its count', { before: countOf(draft.page), count });
-    for (const { number } of spare) this.pages.free(number);
+    for (const { number } of unused) this.pages.free(number);
     return children;
   }
 
