@@ -11,8 +11,7 @@
  *   4  a group that lost its majority may be recovered from a single member
  *   5  slots may be split and merged
  *   6  RESTORE reads values of Redis 8.6 to 8.10; slots tell whether what a unit has read is still so; filters and
- *      sketches; JSON documents; a change of the topology leaves out the starts of slots that stay; the manager's
- *      metadata in a slot
+ *      sketches; JSON documents; tables are sent and stored as changes; the manager's metadata in a slot
  */
 export const FEATURE_LEVEL = 6;
 
@@ -34,8 +33,8 @@ export const DOCUMENTS_LEVEL = 6;
 export const UNLOGGED_READS_LEVEL = 6;
 /** Nodes below it have no filters and sketches. */
 export const FILTERS_LEVEL = 6;
-/** Nodes below it need all `starts` of a table with each change of it. */
-export const KEPT_STARTS_LEVEL = 6;
+/** Nodes and PMs below it can't read the change of a table (table-change.ts). */
+export const TABLE_CHANGES_LEVEL = 6;
 /** Nodes below it can't hold the manager's metadata, and don't support `talus pm move`. */
 export const MANAGER_LEVEL = 6;
 /** Nodes below it don't accept the mark of a traced request. */

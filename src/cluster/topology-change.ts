@@ -3,7 +3,14 @@
  * `withChange(before, changeBetween(before, after))` is `after`.
  */
 import { grouped } from '../grouped.js';
-import { FIRST_LEVEL, KEPT_STARTS_LEVEL } from './features.js';
+import { FIRST_LEVEL, TABLE_CHANGES_LEVEL } from './features.js';
+import {
+  changesNothing,
+  isSameData,
+  type TableChange,
+  tableChangeBetween,
+  withTableChange,
+} from './table-change.js';
 import type { GroupInfo, NodeInfo, TableInfo, Topology, UserInfo } from './topology.js';
 
 export interface TopologyChange {
@@ -14,11 +21,12 @@ export interface TopologyChange {
   /** Nodes that are new or have changed. */
   readonly nodes: readonly NodeInfo[];
   readonly goneNodeIds: readonly number[];
-  /** Tables that are new, or have changed in more than single groups. If a table's `groups` is empty, the earlier ones stay. */
+  /** New tables; below `TABLE_CHANGES_LEVEL` also those that have changed in more than single groups. If a table's `groups` is empty, the earlier ones stay. */
   readonly tables: readonly TableInfo[];
-  /** Ids of the `tables` whose `starts` hold only the new ones. Absent: none. */
-  readonly keptStartsTableIds?: readonly number[];
   readonly goneTableIds: readonly number[];
+  /** From `TABLE_CHANGES_LEVEL` on: the changes of tables that were there before. Absent: none. */
+  readonly tableChanges?: readonly TableChange[];
+  /** Only below `TABLE_CHANGES_LEVEL`. */
   readonly groups: readonly GroupChange[];
   /** This list and the two below are sent whole, and are absent if unchanged. */
   readonly droppedTableIds?: readonly number[];
@@ -38,23 +46,25 @@ const LISTS = ['droppedTableIds', 'removedNodeIds', 'users'] as const;
 export function changeBetween(before: Topology, after: Topology): TopologyChange {
   const tables = new Map(before.tables.map((table) => [table.tableId, table]));
   const nodes = new Map(before.nodes.map((node) => [node.nodeId, node]));
-  const lists = LISTS.filter((name) => !isSame(before[name] ?? [], after[name] ?? []));
-  const changed = after.tables.filter((table) => table !== tables.get(table.tableId));
-  const mayKeepStarts = (after.featureLevel ?? FIRST_LEVEL) >= KEPT_STARTS_LEVEL;
-  const entries = changed.flatMap((table) => tableChange(tables.get(table.tableId), table, mayKeepStarts));
-  const keptStartsTableIds = entries
-    .filter(({ keepsStarts }) => keepsStarts)
-    .map(({ table }) => table.tableId);
+  const lists = LISTS.filter((name) => !isSameData(before[name] ?? [], after[name] ?? []));
+  const takesTableChanges = (after.featureLevel ?? FIRST_LEVEL) >= TABLE_CHANGES_LEVEL;
+  const parts = after.tables.flatMap((table): readonly TablePart[] => {
+    const known = tables.get(table.tableId);
+    if (known === table) return [];
+    if (known === undefined) return [{ table }];
+    return [takesTableChanges ? tablePart(known, table) : partForOlderNodes(known, table)];
+  });
+  const tableChanges = parts.flatMap(({ change }) => change ?? []);
   return {
     fromEpoch: before.epoch,
     epoch: after.epoch,
     ...(after.featureLevel !== undefined && { featureLevel: after.featureLevel }),
-    nodes: after.nodes.filter((node) => !isSame(node, nodes.get(node.nodeId))),
+    nodes: after.nodes.filter((node) => !isSameData(node, nodes.get(node.nodeId))),
     goneNodeIds: missing(nodes.keys(), new Set(after.nodes.map(({ nodeId }) => nodeId))),
-    tables: entries.map(({ table }) => table),
-    ...(keptStartsTableIds.length > 0 && { keptStartsTableIds }),
+    tables: parts.flatMap(({ table }) => table ?? []),
     goneTableIds: missing(tables.keys(), new Set(after.tables.map(({ tableId }) => tableId))),
-    groups: changed.flatMap((table) => groupChanges(tables.get(table.tableId), table)),
+    ...(tableChanges.length > 0 && { tableChanges }),
+    groups: parts.flatMap(({ groups }) => groups ?? []),
     ...Object.fromEntries(lists.map((name) => [name, after[name] ?? []])),
   };
 }
@@ -72,63 +82,42 @@ export function withChange(before: Topology, change: TopologyChange): Topology {
   };
 }
 
-/** Slots whose group is another object than before. Groups that have not changed are the same object, mostly. */
-export function differingSlots(before: readonly GroupInfo[], after: readonly GroupInfo[]): readonly number[] {
-  const slots: number[] = [];
-  if (before === after) return slots;
-  for (let slot = 0; slot < after.length; slot++) if (after[slot] !== before[slot]) slots.push(slot);
-  return slots;
+/** What a change of the topology says about one table. */
+interface TablePart {
+  readonly table?: TableInfo;
+  readonly change?: TableChange;
+  readonly groups?: readonly GroupChange[];
 }
 
-function tableChange(
-  before: TableInfo | undefined,
-  after: TableInfo,
-  mayKeepStarts: boolean,
-): readonly { readonly table: TableInfo; readonly keepsStarts: boolean }[] {
-  if (!hasSlotsOf(before, after)) return [{ table: after, keepsStarts: false }];
-  const added = addedStarts(before, after);
-  const isSameStarts = before.starts === after.starts || added?.length === 0;
-  const settings = settingsOf(after);
-  if (isSameStarts && isSame(settingsOf(before), settings)) return [];
-  if (!mayKeepStarts || added === undefined) return [{ table: { ...after, groups: [] }, keepsStarts: false }];
-  return [{ table: { ...settings, ...(added.length > 0 && { starts: added }) }, keepsStarts: true }];
+function tablePart(before: TableInfo, after: TableInfo): TablePart {
+  const change = tableChangeBetween(before, after);
+  if (change === undefined) return { table: after };
+  return changesNothing(before, change) ? {} : { change };
 }
 
-function settingsOf({ starts: _starts, ...table }: TableInfo): TableInfo {
-  return { ...table, groups: [] };
-}
-
-/** The starts that were appended. Undefined unless all earlier starts are unchanged. */
-function addedStarts({ starts: before }: TableInfo, { starts: after }: TableInfo): TableInfo['starts'] {
-  if (before === undefined || after === undefined) return undefined;
-  const isKept = before === after || before.every((start, slot) => start === after[slot]);
-  return isKept ? after.slice(before.length) : undefined;
-}
-
-function groupChanges(before: TableInfo | undefined, after: TableInfo): readonly GroupChange[] {
-  if (!hasSlotsOf(before, after)) return [];
-  const { tableId, groups } = after;
-  return differingSlots(before.groups, groups)
-    .filter((slot) => !isSame(groups[slot]!, before.groups[slot]))
-    .map((slot) => ({ tableId, slot, group: groups[slot]! }));
-}
-
-/** Whether the table has at least as many slots as before: then only the groups that differ are sent. */
-function hasSlotsOf(before: TableInfo | undefined, after: TableInfo): before is TableInfo {
-  return before !== undefined && before.groups.length <= after.groups.length;
+/** Older nodes need all starts with each split, and all groups with each merge. */
+function partForOlderNodes(before: TableInfo, after: TableInfo): TablePart {
+  if (after.groups.length < before.groups.length) return { table: after };
+  const { tableId } = after;
+  const groups = after.groups.flatMap((group, slot) =>
+    isSameData(group, before.groups[slot]) ? [] : [{ tableId, slot, group }],
+  );
+  const table = { ...after, groups: [] };
+  return isSameData({ ...before, groups: [] }, table) ? { groups } : { table, groups };
 }
 
 function tablesAfter(before: Topology, change: TopologyChange): readonly TableInfo[] {
   const known = new Map(before.tables.map((table) => [table.tableId, table]));
-  const keptStarts = new Set(change.keptStartsTableIds);
   const changed = new Map(
     change.tables.map((table) => {
-      const { tableId, groups, starts: added } = table;
-      const { groups: knownGroups = [], starts = [] } = known.get(tableId) ?? {};
-      const kept = keptStarts.has(tableId) && { starts: added ? starts.concat(added) : starts };
-      return [tableId, { ...table, ...kept, groups: groups.length > 0 ? groups : knownGroups }];
+      const groups = table.groups.length > 0 ? table.groups : (known.get(table.tableId)?.groups ?? []);
+      return [table.tableId, { ...table, groups }];
     }),
   );
+  for (const one of change.tableChanges ?? []) {
+    const { tableId } = one.settings;
+    changed.set(tableId, withTableChange(known.get(tableId)!, one));
+  }
   for (const [tableId, changes] of grouped(change.groups, ({ tableId }) => tableId)) {
     const table = changed.get(tableId) ?? known.get(tableId)!;
     const groups = table.groups.slice();
@@ -153,9 +142,4 @@ function merged<T>(
 
 function missing(before: Iterable<number>, after: ReadonlySet<number>): readonly number[] {
   return [...before].filter((id) => !after.has(id));
-}
-
-/** Compares plain data by its JSON. Mostly both are the same object, which saves that work. */
-function isSame(one: object, other: object | undefined): boolean {
-  return one === other || (other !== undefined && JSON.stringify(one) === JSON.stringify(other));
 }

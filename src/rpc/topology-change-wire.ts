@@ -1,17 +1,21 @@
 /** A change of the topology as proto-loader gives and takes it. Lists that may be unchanged are in messages of their own, which may be missing. */
 import { small } from '../bytes.js';
+import type { TableChange } from '../cluster/table-change.js';
 import type { TopologyChange } from '../cluster/topology-change.js';
 import {
   decodeGroup,
   decodeNode,
+  decodePosition,
   decodeTable,
   decodeUser,
   encodeGroup,
   encodeNode,
+  encodePosition,
   encodeTable,
   encodeUser,
   type WireGroup,
   type WireNode,
+  type WirePosition,
   type WireTable,
   type WireUser,
 } from './topology-wire.js';
@@ -23,7 +27,7 @@ export interface WireTopologyChange {
   readonly nodes: readonly WireNode[];
   readonly goneNodeIds: readonly number[];
   readonly tables: readonly WireTable[];
-  readonly keptStartsTableIds: readonly number[];
+  readonly tableChanges: readonly WireTableChange[];
   readonly goneTableIds: readonly number[];
   readonly groups: readonly {
     readonly tableId: number;
@@ -35,6 +39,13 @@ export interface WireTopologyChange {
   readonly userList: { readonly users: readonly WireUser[] } | null;
 }
 
+interface WireTableChange {
+  readonly settings: WireTable | null;
+  readonly goneSlots: readonly number[];
+  readonly groups: readonly { readonly slot: number; readonly group: WireGroup | null }[];
+  readonly starts: readonly ({ readonly slot: number } & WirePosition)[];
+}
+
 export function encodeTopologyChange(change: TopologyChange): WireTopologyChange {
   const { droppedTableIds, removedNodeIds, users } = change;
   return {
@@ -44,7 +55,7 @@ export function encodeTopologyChange(change: TopologyChange): WireTopologyChange
     nodes: change.nodes.map(encodeNode),
     goneNodeIds: change.goneNodeIds,
     tables: change.tables.map(encodeTable),
-    keptStartsTableIds: change.keptStartsTableIds ?? [],
+    tableChanges: (change.tableChanges ?? []).map(encodeTableChange),
     goneTableIds: change.goneTableIds,
     groups: change.groups.map(({ group, ...place }) => ({ ...place, group: encodeGroup(group) })),
     droppedTables: droppedTableIds ? { ids: droppedTableIds } : null,
@@ -62,7 +73,7 @@ export function decodeTopologyChange(wire: WireTopologyChange): TopologyChange {
     nodes: wire.nodes.map(decodeNode),
     goneNodeIds: wire.goneNodeIds.map(small),
     tables: wire.tables.map(decodeTable),
-    ...(wire.keptStartsTableIds.length > 0 && { keptStartsTableIds: wire.keptStartsTableIds.map(small) }),
+    ...(wire.tableChanges.length > 0 && { tableChanges: wire.tableChanges.map(decodeTableChange) }),
     goneTableIds: wire.goneTableIds.map(small),
     groups: wire.groups.map(({ tableId, slot, group }) => ({
       ...{ tableId: small(tableId), slot },
@@ -71,5 +82,23 @@ export function decodeTopologyChange(wire: WireTopologyChange): TopologyChange {
     ...(droppedTables && { droppedTableIds: droppedTables.ids.map(small) }),
     ...(removedNodes && { removedNodeIds: removedNodes.ids.map(small) }),
     ...(userList && { users: userList.users.map(decodeUser) }),
+  };
+}
+
+function encodeTableChange({ settings, goneSlots, groups, starts }: TableChange): WireTableChange {
+  return {
+    settings: encodeTable(settings),
+    goneSlots,
+    groups: groups.map(({ slot, group }) => ({ slot, group: encodeGroup(group) })),
+    starts: starts.map(({ slot, at }) => ({ slot, ...encodePosition(at) })),
+  };
+}
+
+function decodeTableChange({ settings, goneSlots, groups, starts }: WireTableChange): TableChange {
+  return {
+    settings: decodeTable(settings!),
+    goneSlots: [...goneSlots],
+    groups: groups.map(({ slot, group }) => ({ slot, group: decodeGroup(group!) })),
+    starts: starts.map((start) => ({ slot: start.slot, at: decodePosition(start, settings!.byRange) })),
   };
 }

@@ -70,10 +70,13 @@ export interface WireTable extends Omit<TableInfo, Translated> {
   readonly groups: readonly WireGroup[];
 }
 
-interface WireCut extends Cut {
+/** A hash slot or, in a table by range, a key. */
+export interface WirePosition {
   readonly at: number;
   readonly atKey: Buffer;
 }
+
+type WireCut = Omit<Cut, 'at'> & WirePosition;
 
 export interface WireGroup extends Required<Omit<GroupInfo, 'recovery'>> {
   readonly recovery: Recovery | null;
@@ -218,13 +221,21 @@ function isName(position: Position): position is string {
 }
 
 function wireCut({ groupId, at, sisterId }: Cut): WireCut {
-  return { groupId, sisterId, at: isHash(at) ? at : 0, atKey: isName(at) ? unpacked(at) : NO_KEY };
+  return { groupId, sisterId, ...encodePosition(at) };
 }
 
 const NO_KEY = Buffer.alloc(0);
 
-function plainCut({ groupId, at, atKey, sisterId }: WireCut, isByRange: boolean): Cut {
-  return { groupId: small(groupId), at: isByRange ? packed(atKey) : at, sisterId: small(sisterId) };
+export function encodePosition(at: Position): WirePosition {
+  return isHash(at) ? { at, atKey: NO_KEY } : { at: 0, atKey: unpacked(at) };
+}
+
+export function decodePosition({ at, atKey }: WirePosition, isByRange: boolean): Position {
+  return isByRange ? packed(atKey) : at;
+}
+
+function plainCut(cut: WireCut, isByRange: boolean): Cut {
+  return { groupId: small(cut.groupId), at: decodePosition(cut, isByRange), sisterId: small(cut.sisterId) };
 }
 
 function plainMerge({ groupId, guestId }: Merge): Merge {

@@ -1,8 +1,8 @@
 /** A node takes a change of the topology without the rest: on the wire, on its disk and in its view it comes to the same as the whole would. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KEPT_STARTS_LEVEL } from '../../src/cluster/features.js';
-import type { Topology } from '../../src/cluster/topology.js';
+import { TABLE_CHANGES_LEVEL } from '../../src/cluster/features.js';
+import type { TableInfo, Topology } from '../../src/cluster/topology.js';
 import { changeBetween, withChange } from '../../src/cluster/topology-change.js';
 import { TOPOLOGY_CHANGES_FOLDER, TOPOLOGY_FILE } from '../../src/node/world/data-folder.js';
 import { readJson, writeJson } from '../../src/node/world/json-files.js';
@@ -11,6 +11,7 @@ import { readTopology, TopologyFile } from '../../src/node/world/topology-file.j
 import { seededRandom } from '../../src/random.js';
 import { placementService, type SessionResponse } from '../../src/rpc/placement-wire.js';
 import { decodeTopologyChange, encodeTopologyChange } from '../../src/rpc/topology-change-wire.js';
+import { withNewSlot } from '../../src/slot/model/layout.js';
 import { isDiskFull } from '../../src/storage/disk-full.js';
 import { SimFiles } from '../sim/sim-files.js';
 import { TopologyHistory } from './topology-history.js';
@@ -23,23 +24,39 @@ function messageOf(before: Topology, after: Topology): Buffer {
   return responseSerialize({ change: encodeTopologyChange(changeBetween(before, after)) });
 }
 
-test('changes on the wire lead to the same topology; nodes of the release before get all starts', () => {
-  for (const level of [KEPT_STARTS_LEVEL - 1, KEPT_STARTS_LEVEL]) {
+test('changes on the wire lead to the same topology; nodes of the release before get what they can read', () => {
+  for (const level of [TABLE_CHANGES_LEVEL - 1, TABLE_CHANGES_LEVEL]) {
     const history = new TopologyHistory(level, 4, level);
     let heard = history.topology;
     for (let count = 0; count < 200; count++) {
       const { change } = responseDeserialize(messageOf(history.topology, history.next())) as SessionResponse;
-      if (level < KEPT_STARTS_LEVEL) assert.deepEqual(change!.keptStartsTableIds, []);
+      if (level < TABLE_CHANGES_LEVEL) assert.deepEqual(change!.tableChanges, []);
       heard = withChange(heard, decodeTopologyChange(change!));
       assert.deepEqual(heard, history.topology);
     }
   }
 });
 
-test('a split takes a few bytes on the wire, however many slots the table has', () => {
+test('a split, a merge or a move takes a few bytes on the wire and concerns few groups, however many slots the table has', () => {
   const history = new TopologyHistory(1, 2000);
-  const { length } = messageOf(history.next(['split']), history.next(['split']));
-  assert.ok(length < 100, `${length} bytes`);
+  let view = new TopologyView(history.next(['split']));
+  for (let count = 0; count < 30; count++) {
+    const { length } = messageOf(history.topology, history.next(['split', 'merge', 'move']));
+    assert.ok(length < 100, `${length} bytes`);
+    view = new TopologyView(history.topology, view);
+    assert.ok(view.differingGroupIds.length <= 1, `${view.differingGroupIds.length} groups differ`);
+  }
+});
+
+test('starts of a table by range cross the wire as the bytes that they are', () => {
+  const { topology } = new TopologyHistory(1, 1);
+  const table: TableInfo = { ...topology.tables[0]!, by: 'range' };
+  const members = [{ nodeId: 1, incarnation: 0 }];
+  const split = withNewSlot(table, { groupId: 1, at: '\x00\xff', sisterId: 2 }, members);
+  const before = { ...topology, tables: [table] };
+  const after = { ...topology, epoch: 2, tables: [split] };
+  const { change } = responseDeserialize(messageOf(before, after)) as SessionResponse;
+  assert.deepEqual(withChange(before, decodeTopologyChange(change!)), after);
 });
 
 test('a view that follows another answers as a new one does, and so do all before it', () => {

@@ -53,7 +53,13 @@ export class TopologyHistory {
     const recovery = happening === 'recover' && {
       recovery: { survivor: member, givenUp: [{ nodeId: 1, incarnation: 0 }] },
     };
-    const moved: GroupInfo = { groupId, birthNodeIds: group.birthNodeIds, members: [member], ...recovery };
+    const moved: GroupInfo = {
+      groupId,
+      birthNodeIds: group.birthNodeIds,
+      members: [member],
+      nextIncarnation: member.incarnation + 1,
+      ...recovery,
+    };
     return { ...table, groups: table.groups.with(slot, moved) };
   }
 

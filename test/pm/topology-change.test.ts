@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { TABLE_CHANGES_LEVEL } from '../../src/cluster/features.js';
 import type { GroupInfo, NodeInfo, TableInfo, Topology } from '../../src/cluster/topology.js';
 import { changeBetween, withChange } from '../../src/cluster/topology-change.js';
 
@@ -14,7 +15,12 @@ const node: fc.Arbitrary<NodeInfo> = fc
   .map((one) => ({ ...one, ...place }));
 const table: fc.Arbitrary<TableInfo> = fc
   .record({ tableId: small, replicas: small, groups: fc.array(group, { minLength: 1, maxLength: 3 }) }, PLAIN)
-  .map((one) => ({ ...one, name: `t${one.tableId}`, slots: one.groups.length, mode: 'quorum' }));
+  .chain((one) => {
+    const slots = one.groups.length;
+    const starts = fc.option(fc.array(small, { minLength: slots, maxLength: slots }));
+    const plain = { ...one, name: `t${one.tableId}`, slots, mode: 'quorum' } as const;
+    return starts.map((some) => ({ ...plain, ...(some && { starts: some }) }));
+  });
 const ids = fc.option(fc.array(small, { minLength: 1, maxLength: 3 }), { nil: undefined });
 
 const byId = (selector: 'nodeId' | 'tableId') => ({
@@ -39,11 +45,11 @@ const topology: fc.Arbitrary<Topology> = fc
 
 test('a topology and the change to the next one are the next one', () => {
   fc.assert(
-    fc.property(topology, topology, (before, next) => {
-      const after = { ...next, epoch: 2 };
+    fc.property(topology, topology, fc.constantFrom(2, TABLE_CHANGES_LEVEL), (before, next, featureLevel) => {
+      const after = { ...next, epoch: 2, featureLevel };
       assert.deepEqual(withChange(before, changeBetween(before, after)), after);
     }),
-    { numRuns: 500 },
+    { numRuns: 1000 },
   );
 });
 

@@ -30,6 +30,12 @@ export class GroupIndex {
     this.hints.set(group.groupId, { tableId: table.tableId, slot });
   }
 
+  /** Notes the table's slots from `firstSlot` on, whose numbers went down with a merge. */
+  renumber({ tableId, groups }: TableInfo, firstSlot: number): void {
+    for (let slot = firstSlot; slot < groups.length; slot++)
+      this.hints.set(groups[slot]!.groupId, { tableId, slot });
+  }
+
   /** `tables`: those of a topology whose groups were all noted, by id. */
   find(groupId: number, tables: ReadonlyMap<number, TableInfo>): GroupPlace | undefined {
     const hint = this.hints.get(groupId);

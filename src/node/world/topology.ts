@@ -9,6 +9,7 @@ import { databaseNumber } from '../../cluster/databases.js';
 import { FIRST_LEVEL } from '../../cluster/features.js';
 import { desiredNodeIds } from '../../cluster/group-members.js';
 import { userTables } from '../../cluster/manager-table.js';
+import { compareSlots } from '../../cluster/table-change.js';
 import type {
   Cut,
   GroupInfo,
@@ -21,7 +22,6 @@ import type {
   Topology,
   UserInfo,
 } from '../../cluster/topology.js';
-import { differingSlots } from '../../cluster/topology-change.js';
 import type { MemberId } from '../../raft/message.js';
 import { managerAddress } from '../../rpc/manager-addresses.js';
 import { memberOf, type ReplicaDescriptor } from '../../slot/model/descriptor.js';
@@ -77,25 +77,23 @@ export class TopologyView {
     const slots = tables.reduce((sum, { groups }) => sum + groups.length, 0);
     const base =
       before !== undefined && before.index.size > 0 && before.index.size <= 2 * slots ? before : undefined;
-    const differing = this.placesUnlike(base);
+    const comparisons = tables.map((table) => ({
+      table,
+      ...compareSlots(base?.allById.get(table.tableId)?.groups ?? [], table.groups),
+    }));
+    const differing = comparisons.flatMap(({ table, differingSlots }) =>
+      differingSlots.map((slot): GroupPlace => ({ table, slot, group: table.groups[slot]! })),
+    );
     this.differingGroupIds = differing.map(({ group }) => group.groupId);
     this.changedGroupIds = differing
       .filter(({ group }) => hasOtherMembers(before?.place(group.groupId)?.group, group))
       .map(({ group }) => group.groupId);
     this.index = base?.index ?? new GroupIndex();
     this.candidates = base?.candidates;
+    for (const { table, goneSlots } of comparisons)
+      if (goneSlots.length > 0) this.index.renumber(table, goneSlots[0]!);
     for (const place of differing) this.note(place);
     for (const groupId of base?.recoveries.keys() ?? []) this.noteRecovery(this.place(groupId)?.group);
-  }
-
-  private placesUnlike(before: TopologyView | undefined): readonly GroupPlace[] {
-    return this.topology.tables.flatMap((table) =>
-      differingSlots(before?.allById.get(table.tableId)?.groups ?? [], table.groups).map((slot) => ({
-        table,
-        slot,
-        group: table.groups[slot]!,
-      })),
-    );
   }
 
   private note(place: GroupPlace): void {
