@@ -6,7 +6,8 @@
  * After a conflict or an unknown outcome the store is read back: the write has happened if the cluster record has its `commitId`.
  *
  * Commits run one after another. The copy only moves forward, by revision, and keeps answering reads while the store is unreachable. A store that
- * `talus pm move` has marked (home/mark.ts) has no state to read or to change.
+ * `talus pm move` has marked (home/mark.ts) has no state to read or to change. One that lacks a record of a table is not changed either, and the
+ * last whole state, if there was one, still answers reads.
  */
 import { invariant } from '../assert.js';
 import type { Env } from '../env.js';
@@ -52,6 +53,8 @@ export class Catalog {
   private readonly records = new Map<string, StoreRecord>();
   private revision = 0;
   private current: State | undefined;
+  /** What is wrong with the store's records; undefined if they make a whole state. */
+  private damage: string | undefined;
   /** When this PM was last elected or received moved metadata, on the monotonic clock, and the nodes that were registered then. */
   began: { readonly atMs: number; readonly nodeIds: readonly number[] } | undefined;
   private tail: Promise<unknown> = Promise.resolve();
@@ -79,7 +82,7 @@ export class Catalog {
     this.refuseMarked();
     if (this.current !== undefined) return this.current;
     const { trouble = 'the metadata store has not been reached yet' } = this.options.store;
-    throw new PmError('UNAVAILABLE', trouble);
+    throw new PmError('UNAVAILABLE', this.damage ?? trouble);
   }
 
   close(): void {
@@ -139,10 +142,13 @@ export class Catalog {
     const fence = this.options.fence();
     if (fence === undefined)
       throw new PmError('UNAVAILABLE', `nothing was changed: ${store.trouble ?? 'this PM does not lead'}`);
+    if (this.damage !== undefined) throw new PmError('UNAVAILABLE', `nothing was changed: ${this.damage}`);
     const state = this.current;
     // State that is left in memory from an earlier manager's slot must not be written into a new one.
     if (state === undefined || this.isToBeFounded)
       throw new PmError('UNAVAILABLE', 'nothing was changed: metadata not read yet');
+    if (!this.records.has(CLUSTER_KEY))
+      throw new PmError('UNAVAILABLE', `nothing was changed: the store has lost its record ${CLUSTER_KEY}`);
     const change = decide(state);
     if (change === undefined) return state;
     const cluster: ClusterRecord = {
@@ -154,7 +160,7 @@ export class Catalog {
     const after = applyChange(state, cluster, change);
     checkIds(state.cluster, after.cluster);
     // Records that stay the same are not written: a large table has many, and few of them change.
-    const writes = writesOf(after.cluster, change, state).filter(
+    const writes = writesOf(after, change, this.records).filter(
       (write) => write.kind === 'delete' || this.records.get(write.key)?.value !== write.value,
     );
     return this.write(writes, fence, after);
@@ -171,7 +177,7 @@ export class Catalog {
     try {
       const result = await this.options.store.txn(compares, writes);
       if (result.kind === 'committed') {
-        this.takeOwnWrites(result.revision, writes, after);
+        this.takeOwnWrites(result.revision, writes);
         return after;
       }
     } catch (error) {
@@ -203,7 +209,7 @@ export class Catalog {
     return this.current?.cluster.commitId === commitId ? this.current : undefined;
   }
 
-  private takeOwnWrites(revision: number, writes: readonly StoreWrite[], after: State): void {
+  private takeOwnWrites(revision: number, writes: readonly StoreWrite[]): void {
     // The watch may have delivered this revision already, or a newer one.
     if (revision <= this.revision) return;
     for (const write of writes) {
@@ -211,7 +217,8 @@ export class Catalog {
       else this.records.delete(write.key);
     }
     this.revision = revision;
-    this.publish(after);
+    // The state is decoded as on any other PM: the next change of a table is stored as its difference to these very objects.
+    this.rebuild();
   }
 
   private async found(): Promise<void> {
@@ -248,8 +255,23 @@ export class Catalog {
   }
 
   private rebuild(): void {
-    const state = decodeState([...this.records.values()]);
+    const state = this.decoded();
     if (state) this.publish(state);
+  }
+
+  /** Damage is noted and not thrown: where nodes carry the manager, each of them would stop. */
+  private decoded(): State | undefined {
+    try {
+      const state = decodeState([...this.records.values()]);
+      this.damage = undefined;
+      return state;
+    } catch (error) {
+      if (!(error instanceof PmError)) throw error;
+      if (error.message !== this.damage)
+        this.options.env.log.error('the metadata is not read', { why: error.message });
+      this.damage = error.message;
+      return undefined;
+    }
   }
 
   private publish(state: State): void {

@@ -10,7 +10,7 @@
  */
 import { invariant } from '../assert.js';
 import { databaseNumber } from '../cluster/databases.js';
-import { FEATURE_LEVEL, FIRST_LEVEL } from '../cluster/features.js';
+import { FEATURE_LEVEL, FIRST_LEVEL, TABLE_CHANGES_LEVEL } from '../cluster/features.js';
 import {
   DEFAULT_TABLE_ID,
   type GroupInfo,
@@ -24,7 +24,7 @@ import { PmError } from './errors.js';
 import type { MoveMark } from './home/mark.js';
 import type { Operation } from './moves/operation.js';
 import type { StoreRecord, StoreWrite } from './store.js';
-import { decodeTables, isInParts, tableDeletes, tableWrites } from './table-records.js';
+import { type ChangeCounts, decodeTables, isInParts, tableDeletes, tableWrites } from './table-records.js';
 
 /** Prefix of all keys that PM lists and watches. */
 export const METADATA_PREFIX = 'meta/';
@@ -42,6 +42,7 @@ const VERSION_WITH_PARTS = 2;
 const VERSION_WITH_SPLITS = 3;
 /** Version of a store that `talus pm move` has marked. Earlier releases would ignore the mark and keep managing: this number stops them. */
 const VERSION_WITH_MARK = 4;
+const VERSION_WITH_CHANGES = 5;
 /** How many ids of dropped tables are kept. A node that was down for more drops than this never deletes the data of the oldest. */
 export const DROPPED_TABLES_MAX = 10_000;
 
@@ -60,6 +61,8 @@ export interface ClusterRecord {
   readonly obeyedPasswordHash?: string;
   /** Set by `talus pm move` while this store awaits the metadata, and after the metadata has left it. No commit is possible then. */
   readonly move?: MoveMark;
+  /** How many change records the tables have in this store (table-records.ts). Absent: none has any. */
+  readonly changeCounts?: ChangeCounts;
   /** Random, new in each transaction: shows whose transaction was the last one. */
   readonly commitId: string;
 }
@@ -111,6 +114,8 @@ export interface Change {
   /** Takes the place of the node's record. */
   readonly removeNode?: RemovedNode;
   readonly putTable?: TableInfo;
+  /** Further tables. Each takes at least one write, and a transaction of etcd has at most 128. */
+  readonly putTables?: readonly TableInfo[];
   readonly dropTableId?: number;
   /** Replaces all users. */
   readonly users?: readonly UserInfo[];
@@ -141,13 +146,14 @@ export function decodeState(records: readonly StoreRecord[]): State | undefined 
   if (clusterRecord === undefined) return undefined;
   const cluster = JSON.parse(clusterRecord.value) as ClusterRecord;
   const { version } = cluster;
-  invariant(version >= MODEL_VERSION && version <= VERSION_WITH_MARK, 'metadata of another version', {
+  invariant(version >= MODEL_VERSION && version <= VERSION_WITH_CHANGES, 'metadata of another version', {
     found: version,
   });
   // The other records may be half written.
   if (cluster.move?.kind === 'awaited') return { ...emptyState(cluster.clusterId), cluster };
   const under = (prefix: string): readonly StoreRecord[] =>
     records.filter(({ key }) => key.startsWith(prefix));
+  const byKey = new Map(records.map((record) => [record.key, record]));
   return {
     cluster,
     nodes: under(NODE_PREFIX)
@@ -156,20 +162,61 @@ export function decodeState(records: readonly StoreRecord[]): State | undefined 
     removedNodes: under(REMOVED_PREFIX)
       .map(({ value }) => JSON.parse(value) as RemovedNode)
       .sort((a, b) => a.nodeId - b.nodeId),
-    tables: withOwners(decodeTables(records)),
+    tables: withOwners(decodeTables({ records: byKey, changeCounts: cluster.changeCounts ?? {} })),
     users: under(USERS_KEY).flatMap(({ value }) => JSON.parse(value) as UserInfo[]),
     operations: under(OPERATIONS_KEY).flatMap(({ value }) => JSON.parse(value) as Operation[]),
   };
 }
 
-/** The store's writes for a change, the cluster record first. `before` is the state that the change was decided from. */
+/** The store's writes for a change, the cluster record first. `after` is the state with the change, `records` are those of the store without it. */
 export function writesOf(
-  cluster: ClusterRecord,
+  after: State,
   change: Change,
-  before: Pick<State, 'tables'>,
+  records: ReadonlyMap<string, StoreRecord>,
 ): readonly StoreWrite[] {
-  const writes: StoreWrite[] = [{ kind: 'put', key: CLUSTER_KEY, value: JSON.stringify(cluster) }];
-  const { putNode, removeNode, putTable, dropTableId, users, operations } = change;
+  const { dropTableId } = change;
+  const stored = { records, changeCounts: after.cluster.changeCounts ?? {} };
+  // PMs are upgraded before the nodes, so the nodes' level holds for them, too.
+  const takesChanges = featureLevelOf(after) >= TABLE_CHANGES_LEVEL;
+  const writes = plainWrites(change);
+  const counts = { ...stored.changeCounts };
+  for (const table of tablesPutBy(change)) {
+    const { writes: some, changeCount } = tableWrites(table, stored, takesChanges);
+    pushAll(writes, some);
+    counts[table.tableId] = changeCount;
+  }
+  if (dropTableId !== undefined) {
+    pushAll(writes, tableDeletes(dropTableId, stored));
+    counts[dropTableId] = 0;
+  }
+  return [clusterWrite(after, counts), ...writes];
+}
+
+/** The writes that store a whole state in an empty store, the cluster record first. */
+export function stateWrites(state: State): readonly StoreWrite[] {
+  const { nodes, removedNodes, tables, users, operations } = state;
+  const nothing = { records: new Map(), changeCounts: {} };
+  return [
+    clusterWrite(state, {}),
+    ...nodes.flatMap((putNode) => plainWrites({ putNode })),
+    ...removedNodes.flatMap((removeNode) => plainWrites({ removeNode })),
+    ...tables.flatMap((table) => tableWrites(table, nothing, false).writes),
+    ...(users.length > 0 ? plainWrites({ users }) : []),
+    ...(operations.length > 0 ? plainWrites({ operations }) : []),
+  ];
+}
+
+function clusterWrite(state: State, counts: ChangeCounts): StoreWrite {
+  const { changeCounts: _before, ...rest } = state.cluster;
+  const some = Object.entries(counts).filter(([, count]) => count > 0);
+  const cluster = { ...rest, ...(some.length > 0 && { changeCounts: Object.fromEntries(some) }) };
+  const value = JSON.stringify({ ...cluster, version: versionFor(cluster, state.tables) });
+  return { kind: 'put', key: CLUSTER_KEY, value };
+}
+
+/** The writes for all of a change but the cluster record and the tables. */
+function plainWrites({ putNode, removeNode, users, operations }: Change): StoreWrite[] {
+  const writes: StoreWrite[] = [];
   if (users) writes.push({ kind: 'put', key: USERS_KEY, value: JSON.stringify(users) });
   if (operations) writes.push({ kind: 'put', key: OPERATIONS_KEY, value: JSON.stringify(operations) });
   if (putNode)
@@ -178,37 +225,20 @@ export function writesOf(
     writes.push({ kind: 'delete', key: NODE_PREFIX + removeNode.nodeId });
     writes.push({ kind: 'put', key: REMOVED_PREFIX + removeNode.nodeId, value: JSON.stringify(removeNode) });
   }
-  const stored = (id: number | undefined) => before.tables.find(({ tableId }) => tableId === id);
-  if (putTable) pushAll(writes, tableWrites(putTable, stored(putTable.tableId)));
-  const dropped = stored(dropTableId);
-  if (dropped) pushAll(writes, tableDeletes(dropped));
   return writes;
 }
 
-/** The writes that store a whole state, the cluster record first. */
-export function stateWrites(state: State): readonly StoreWrite[] {
-  const { nodes, removedNodes, tables, users, operations } = state;
-  const cluster = { ...state.cluster, version: versionFor(state.cluster, tables) };
-  const only = (change: Change): readonly StoreWrite[] => writesOf(cluster, change, state).slice(1);
-  return [
-    ...writesOf(cluster, {}, state),
-    ...nodes.flatMap((putNode) => only({ putNode })),
-    ...removedNodes.flatMap((removeNode) => only({ removeNode })),
-    ...tables.flatMap((putTable) => only({ putTable })),
-    ...(users.length > 0 ? only({ users }) : []),
-    ...(operations.length > 0 ? only({ operations }) : []),
-  ];
-}
-
-/** The state after `change`, as decodeState would read it back. */
+/** The state after `change`, as decodeState would read it back, apart from `changeCounts`. */
 export function applyChange(state: State, cluster: ClusterRecord, change: Change): State {
-  const { putNode, removeNode, putTable, dropTableId } = change;
-  if (putTable) checkTable(state, putTable, dropTableId);
+  const { putNode, removeNode, dropTableId } = change;
   const idOf = (node: { readonly nodeId: number }): number => node.nodeId;
   const nodes = putNode ? replaced(state.nodes, putNode, idOf) : state.nodes;
-  const tables = putTable
-    ? withOwners(replaced(state.tables, putTable, (table) => table.tableId))
-    : state.tables.filter((table) => table.tableId !== dropTableId);
+  const put = tablesPutBy(change);
+  for (const table of put) checkTable(state, table, dropTableId);
+  const replacedIds = new Set([dropTableId, ...put.map(({ tableId }) => tableId)]);
+  const staying = state.tables.filter(({ tableId }) => !replacedIds.has(tableId));
+  const tables =
+    put.length === 0 ? staying : withOwners([...staying, ...put].sort((a, b) => a.tableId - b.tableId));
   return {
     cluster: { ...cluster, version: versionFor(cluster, tables) },
     nodes: nodes.filter((node) => node.nodeId !== removeNode?.nodeId),
@@ -232,12 +262,17 @@ function checkTable({ tables }: State, table: TableInfo, dropTableId: number | u
   invariant(isOwnPair, 'two tables are to share a name or an id', { tableId, name });
 }
 
+function tablesPutBy({ putTable, putTables = [] }: Change): readonly TableInfo[] {
+  return putTable === undefined ? putTables : [putTable, ...putTables];
+}
+
 /** Slots were or are being split or merged, or keys lie by range: earlier versions would look for keys in the wrong slots. */
 export function isReshaped({ by, cuts, merges, starts }: TableInfo): boolean {
   return (by ?? cuts ?? merges ?? starts) !== undefined;
 }
 
-function versionFor({ move }: ClusterRecord, tables: readonly TableInfo[]): number {
+function versionFor({ move, changeCounts }: ClusterRecord, tables: readonly TableInfo[]): number {
+  if (changeCounts !== undefined) return VERSION_WITH_CHANGES;
   if (move !== undefined) return VERSION_WITH_MARK;
   if (tables.some(isReshaped)) return VERSION_WITH_SPLITS;
   return tables.some(isInParts) ? VERSION_WITH_PARTS : MODEL_VERSION;
@@ -249,15 +284,20 @@ export function topologyOf(state: State): Topology {
     clusterId: state.cluster.clusterId,
     epoch: state.cluster.epoch,
     nodes: state.nodes.map(nodeInfoOf),
-    featureLevel: minOf(
-      state.nodes.map((node) => node.featureLevel ?? FIRST_LEVEL),
-      FEATURE_LEVEL,
-    ),
+    featureLevel: featureLevelOf(state),
     tables: state.tables,
     ...(state.cluster.droppedTableIds && { droppedTableIds: state.cluster.droppedTableIds }),
     ...(state.removedNodes.length > 0 && { removedNodeIds: state.removedNodes.map(({ nodeId }) => nodeId) }),
     ...(state.users.length > 0 && { users: state.users }),
   };
+}
+
+/** The lowest level of all nodes. */
+export function featureLevelOf({ nodes }: State): number {
+  return minOf(
+    nodes.map((node) => node.featureLevel ?? FIRST_LEVEL),
+    FEATURE_LEVEL,
+  );
 }
 
 /** Leaves out what only PM needs. */

@@ -1,11 +1,21 @@
-/** How tables stand in the metadata: as the first release wrote them, or in parts, so that a copy that moves costs little. */
+/** How tables stand in the metadata: as the first release wrote them, in parts, or with changes on top, so that a change of one slot costs little. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { TABLE_CHANGES_LEVEL } from '../../src/cluster/features.js';
 import type { GroupInfo, TableInfo } from '../../src/cluster/topology.js';
-import { applyChange, decodeState, firstCluster, type State, writesOf } from '../../src/pm/model.js';
+import {
+  applyChange,
+  type Change,
+  decodeState,
+  emptyState,
+  type State,
+  stateWrites,
+  writesOf,
+} from '../../src/pm/model.js';
 import type { StoreRecord, StoreWrite } from '../../src/pm/store.js';
-import { GROUPS_A_RECORD } from '../../src/pm/table-records.js';
-import { World } from './world.js';
+import { GROUPS_A_RECORD, WHOLE_SLOTS_MAX } from '../../src/pm/table-records.js';
+import { type Happening, TopologyHistory } from '../node/topology-history.js';
+import { address, World } from './world.js';
 
 function tableOf(slots: number): TableInfo {
   const groups = Array.from(
@@ -15,45 +25,162 @@ function tableOf(slots: number): TableInfo {
   return { tableId: 20, name: 'large', slots, replicas: 3, mode: 'quorum', groups };
 }
 
-function stateWith(tables: readonly TableInfo[]): State {
-  return { cluster: firstCluster('c'), nodes: [], removedNodes: [], tables, users: [], operations: [] };
+/** Records as a store keeps them, of a cluster with one node. */
+class Store {
+  readonly records = new Map<string, StoreRecord>();
+  /** Length of all values that were written. */
+  written = 0;
+  writesMax = 0;
+
+  constructor(featureLevel: number) {
+    this.write(stateWrites(emptyState('c')));
+    this.setLevel(featureLevel);
+  }
+
+  get state(): State {
+    return decodeState([...this.records.values()])!;
+  }
+
+  get tableKeys(): readonly string[] {
+    return [...this.records.keys()].filter((key) => !/^meta\/(cluster|nodes)/.test(key)).sort();
+  }
+
+  setLevel(featureLevel: number): void {
+    this.commit({ putNode: { ...address('a', 7000), nodeId: 1, registrationKey: 'a', featureLevel } });
+  }
+
+  commit(change: Change): void {
+    const { state } = this;
+    this.write(writesOf(applyChange(state, state.cluster, change), change, this.records));
+  }
+
+  write(writes: readonly StoreWrite[]): void {
+    this.writesMax = Math.max(this.writesMax, writes.length);
+    for (const write of writes) {
+      if (write.kind === 'delete') this.records.delete(write.key);
+      else this.records.set(write.key, { key: write.key, value: write.value, revision: 1 });
+      this.written += write.kind === 'put' ? write.value.length : 0;
+    }
+  }
+
+  /** Lets something happen to the table as it was read, like PM does. Returns what was to be stored. */
+  change(history: TopologyHistory, happenings: readonly Happening[]): TableInfo {
+    history.topology = { ...history.topology, tables: this.state.tables };
+    const putTable = history.next(happenings).tables[0]!;
+    this.commit({ putTable });
+    return putTable;
+  }
 }
 
-function recordsOf(writes: readonly StoreWrite[]): readonly StoreRecord[] {
-  return writes.flatMap((write) =>
-    write.kind === 'put' ? [{ key: write.key, value: write.value, revision: 1 }] : [],
-  );
+function storeWith(slots: number, level = TABLE_CHANGES_LEVEL): readonly [Store, TopologyHistory] {
+  const [store, history] = [new Store(level), new TopologyHistory(slots, slots)];
+  store.commit({ putTable: history.topology.tables[0]! });
+  return [store, history];
 }
 
 test('a table comes back as it was, in one record or in parts, and only one in parts is new to earlier versions', () => {
   for (const slots of [1, GROUPS_A_RECORD, GROUPS_A_RECORD + 1, 16_384]) {
-    const before = stateWith([]);
-    const change = { putTable: tableOf(slots) };
-    const after = applyChange(before, before.cluster, change);
-    const records = recordsOf(writesOf(after.cluster, change, before));
-    assert.deepEqual(decodeState(records), after);
-    assert.equal(after.cluster.version, slots > GROUPS_A_RECORD ? 2 : 1);
-    for (const { value } of records) assert.ok(value.length < 64 * 1024);
+    const store = new Store(TABLE_CHANGES_LEVEL);
+    store.commit({ putTable: tableOf(slots) });
+    assert.deepEqual(store.state.tables, [tableOf(slots)]);
+    assert.equal(store.state.cluster.version, slots > GROUPS_A_RECORD ? 2 : 1);
+    for (const { value } of store.records.values()) assert.ok(value.length < 64 * 1024);
   }
 });
 
 test('a merge that empties a part deletes it, and a part that an earlier version has left is not read', () => {
-  const [large, merged] = [tableOf(2 * GROUPS_A_RECORD + 1), tableOf(2 * GROUPS_A_RECORD)];
-  const state = stateWith([large]);
-  const stored = recordsOf(writesOf(state.cluster, { putTable: large }, state));
-  const writes = writesOf(state.cluster, { putTable: merged }, state);
-  assert.deepEqual(writes.at(-1), { kind: 'delete', key: stored.at(-1)!.key });
-  assert.deepEqual(decodeState([...recordsOf(writes), stored.at(-1)!])?.tables, [merged]);
+  const store = new Store(TABLE_CHANGES_LEVEL - 1);
+  store.commit({ putTable: tableOf(2 * GROUPS_A_RECORD + 1) });
+  const last = store.records.get('meta/groups/20/2')!;
+  store.commit({ putTable: tableOf(2 * GROUPS_A_RECORD) });
+  assert.equal(store.records.has(last.key), false);
+  store.records.set(last.key, last);
+  assert.deepEqual(store.state.tables, [tableOf(2 * GROUPS_A_RECORD)]);
 });
 
-test('what is dropped leaves nothing behind', () => {
-  const state = stateWith([tableOf(3000)]);
-  const puts = writesOf(state.cluster, { putTable: tableOf(3000) }, state).slice(1);
-  const deletes = writesOf(state.cluster, { dropTableId: 20 }, state).slice(1);
-  assert.deepEqual(
-    deletes,
-    puts.map(({ key }) => ({ kind: 'delete', key })),
-  );
+test('through splits, merges and moves another PM reads what was stored, and a dropped table leaves nothing behind', () => {
+  for (const slots of [WHOLE_SLOTS_MAX, GROUPS_A_RECORD]) {
+    const [store, history] = storeWith(slots);
+    for (const most of ['split', 'merge', 'merge', 'split', 'split'] as const)
+      for (let count = 0; count < 30; count++) {
+        const table = store.change(history, [most, most, 'move']);
+        const anew = decodeState([...store.records.values()].map((record) => ({ ...record })))!;
+        assert.deepEqual(anew.tables, [table]);
+        const hasChanges = store.tableKeys.some((key) => key.startsWith('meta/changes/'));
+        assert.equal(anew.cluster.version === 5, hasChanges);
+        if (table.slots <= WHOLE_SLOTS_MAX) assert.deepEqual(store.tableKeys, ['meta/tables/0']);
+      }
+    assert.equal(store.state.cluster.version, 5);
+    store.commit({ dropTableId: 0 });
+    assert.deepEqual(store.tableKeys, []);
+    assert.equal(store.state.cluster.version, 1);
+  }
+});
+
+test('a split, a merge or a move writes about a kilobyte on the average, however many slots the table has', () => {
+  const CHANGES = 300;
+  for (const slots of [300, 3000]) {
+    const [store, history] = storeWith(slots);
+    store.change(history, ['split']);
+    store.written = 0;
+    for (let count = 0; count < CHANGES; count++) store.change(history, ['split', 'merge', 'move']);
+    assert.ok(store.written / CHANGES < 1200, `${store.written / CHANGES} bytes with ${slots} slots`);
+    assert.ok(store.writesMax <= 16, `${store.writesMax} writes in one transaction`);
+  }
+});
+
+test('beside a node of the release before, and in a new home, a table is stored as that release can read it', () => {
+  const [store, history] = storeWith(500);
+  store.change(history, ['move']);
+  assert.deepEqual(store.tableKeys, ['meta/changes/0/1', 'meta/tables/0']);
+  const moved = new Store(TABLE_CHANGES_LEVEL);
+  moved.write(stateWrites(store.state));
+  assert.deepEqual(moved.state.tables, store.state.tables);
+  store.setLevel(TABLE_CHANGES_LEVEL - 1);
+  store.change(history, ['move']);
+  for (const one of [store, moved]) {
+    assert.deepEqual(one.tableKeys, ['meta/tables/0']);
+    assert.equal(one.state.cluster.version, 1);
+  }
+});
+
+test('a missing record is named, and none is missing while a state is written record by record', () => {
+  const [store, history] = storeWith(3000);
+  store.change(history, ['move']);
+  for (const lost of ['meta/groups/0/1', 'meta/changes/0/1']) {
+    const left = [...store.records.values()].filter(({ key }) => key !== lost);
+    assert.throws(
+      () => decodeState(left),
+      new RegExp(`table t0 is damaged, as its record ${lost} is missing`),
+    );
+  }
+  const other = new Store(TABLE_CHANGES_LEVEL);
+  for (const write of stateWrites(store.state).slice(1)) {
+    other.write([write]);
+    assert.ok(other.state.tables.every(({ groups }) => groups.length === 3000));
+  }
+});
+
+test('without a record PM sends no topology and changes nothing, until the record is back', async () => {
+  const world = new World();
+  const { manager, store } = await world.pm();
+  await world.clock.settle(manager.catalog.commit(() => ({ putTable: tableOf(2500) })));
+  const { topology } = manager;
+  const change = () => world.clock.settle(manager.catalog.commit(() => ({ users: [] })));
+  for (const key of ['meta/groups/20/1', 'meta/cluster']) {
+    const { value } = (await world.clock.settle(store.get(key)))!;
+    await world.clock.settle(store.txn([], [{ kind: 'delete', key }]));
+    await world.clock.pass(100);
+    await assert.rejects(change(), new RegExp(`nothing was changed: .* record ${key}`));
+    assert.equal(manager.topology, topology);
+    if (key !== 'meta/cluster') {
+      const other = await world.pm('pm-2:9300');
+      assert.throws(() => other.manager.state(), /table large is damaged.*talus pm recover/);
+    }
+    await world.clock.settle(store.txn([], [{ kind: 'put', key, value }]));
+    await world.clock.pass(100);
+  }
+  assert.deepEqual((await change()).tables, [tableOf(2500)]);
 });
 
 test('a large table of the first release, in one record, is read, and put in parts by its next change', async () => {

@@ -1,10 +1,10 @@
 /** Progress of an operation that changes a table's number of slots, and whether all nodes support such operations. */
 
 import { changingGroups } from '../../cluster/changing-groups.js';
-import { FIRST_LEVEL, SPLITS_LEVEL } from '../../cluster/features.js';
+import { SPLITS_LEVEL } from '../../cluster/features.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import { PmError } from '../errors.js';
-import { type State, topologyOf } from '../model.js';
+import { featureLevelOf, type State } from '../model.js';
 import type { Operation } from '../moves/operation.js';
 
 /** How many slots are still to be made or removed. */
@@ -14,8 +14,7 @@ export function slotsLeft({ kind, groupId, slots }: Operation, table: TableInfo)
 }
 
 export function knowsSplits(state: State): boolean {
-  const { featureLevel = FIRST_LEVEL } = topologyOf(state);
-  return featureLevel >= SPLITS_LEVEL;
+  return featureLevelOf(state) >= SPLITS_LEVEL;
 }
 
 export function refuseOlderNodes(state: State): void {
