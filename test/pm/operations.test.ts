@@ -103,6 +103,25 @@ test('a drained node gives all it has, a few at a time, takes nothing new, and c
   assert.equal(cluster.counts()[0], 0);
 });
 
+test('copies of many small tables move as many at a time as those of one large table', async () => {
+  const cluster = await Cluster.start();
+  const { manager } = cluster.pm;
+  const { clock } = cluster.world;
+  const names = Array.from({ length: 12 }, (_, at) => `t${at}`);
+  for (const name of names) await clock.settle(manager.createTable({ name, slots: 1, mode: 'quorum' }));
+  await cluster.pass(2);
+  assert.equal(cluster.counts()[4], names.length, 'the empty nodes have got the new tables');
+  await clock.settle(manager.operations.drain('e'));
+  await cluster.pass(1);
+  assert.ok(
+    cluster.counts()[4]! <= names.length - 4,
+    `${cluster.counts()[4]} copies are left after a second`,
+  );
+  await cluster.pass(20);
+  assert.ok(cluster.arrivalsMax <= 2, `${cluster.arrivalsMax} copies came to one node at once`);
+  assert.equal(cluster.operations[0]!.state, 'done');
+});
+
 test('a new PM goes on where the other one died', async () => {
   const cluster = await Cluster.start();
   await cluster.world.clock.settle(cluster.pm.manager.operations.drain('a'));

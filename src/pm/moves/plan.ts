@@ -32,6 +32,8 @@ export interface Move {
 }
 
 const EVEN = 0.05;
+/** Each move takes the best of so many copies. To compare all that a node has would cost their square. */
+const CHOICE_MAX = 32;
 
 /** A node while the plan is made. Its machine, host and zone are numbers, not names: a large plan compares them a hundred million times. */
 interface Holder {
@@ -42,6 +44,8 @@ interface Holder {
   readonly zone: number;
   load: number;
   readonly groups: Set<Draft>;
+  /** Where in `groups` the last search for a copy ended. The next one goes on there, so that each copy gets its turn. */
+  cursor?: Iterator<Draft>;
 }
 
 /** A group while the plan is made. */
@@ -49,6 +53,12 @@ interface Draft {
   readonly groupId: number;
   readonly weight: number;
   readonly holders: Holder[];
+}
+
+/** Zones and nodes that can take none of a node's copies. That stays true while the node gives copies away, so each is searched once. */
+interface Closed {
+  readonly zones: Set<number>;
+  readonly nodes: Set<Holder>;
 }
 
 export interface MovePlan {
@@ -128,8 +138,10 @@ class Plan {
     const average = this.takers.reduce((sum, { load }) => sum + load, 0) / this.takers.length;
     for (let moved = true; moved; ) {
       moved = false;
-      for (const from of [...this.takers].reverse())
-        while (from.load > average && this.giveOne(from, average)) moved = true;
+      for (const from of [...this.takers].reverse()) {
+        const closed: Closed = { zones: new Set(), nodes: new Set() };
+        while (from.load > average && this.giveOne(from, average, closed)) moved = true;
+      }
     }
   }
 
@@ -144,11 +156,10 @@ class Plan {
   }
 
   /** Moves one copy to the emptiest node that can take one. Returns false if no move would improve the balance enough. */
-  private giveOne(from: Holder, average: number): boolean {
+  private giveOne(from: Holder, average: number, closed: Closed): boolean {
     const isFull = from.load > average * (1 + EVEN);
-    const crowdedZones = new Set<number>();
     for (const to of this.takers) {
-      if (crowdedZones.has(to.zone)) continue;
+      if (closed.zones.has(to.zone) || closed.nodes.has(to)) continue;
       const isWorthIt = isFull || to.load < average * (1 - EVEN);
       if (!isWorthIt || from.load - to.load <= this.lightest) return false;
       const draft = copyFor(from, to, Math.min(from.load, 2 * average - to.load) - average);
@@ -156,12 +167,17 @@ class Plan {
         this.move(draft, from, to);
         return true;
       }
-      if (isZoneCrowded(from, to.zone)) crowdedZones.add(to.zone);
+      closed.nodes.add(to);
+      if (isZoneCrowded(from, to.zone)) closed.zones.add(to.zone);
     }
     return false;
   }
 
   private move(draft: Draft, from: Holder, to: Holder): void {
+    invariant(!to.groups.has(draft), 'a copy moves to a node that has one', {
+      groupId: draft.groupId,
+      nodeId: to.nodeId,
+    });
     leave(draft, from);
     join(draft, to);
     this.settle(from);
@@ -187,19 +203,29 @@ class Plan {
   }
 }
 
-/** The copy whose weight is closest to `weight`, among those that may go to `to` and would narrow the gap between the two nodes' loads. */
+/**
+ * The copy whose weight is closest to `weight`, among the next `CHOICE_MAX` that may go to `to` and would narrow the gap between the two nodes' loads.
+ * Undefined only if there is no such copy at all.
+ */
 function copyFor(from: Holder, to: Holder, weight: number): Draft | undefined {
   const gap = from.load - to.load;
   let best: Draft | undefined;
-  let bestOff = Number.POSITIVE_INFINITY;
-  for (const draft of from.groups) {
-    const off = Math.abs(draft.weight - weight);
-    if (off >= bestOff || draft.weight >= gap || draft.holders.includes(to)) continue;
+  for (let unseen = from.groups.size, choice = 0; unseen > 0 && choice < CHOICE_MAX; unseen--) {
+    const draft = nextCopy(from);
+    if (draft.weight >= gap || draft.holders.includes(to)) continue;
     if (crowding(to, draft, from) > crowding(from, draft, from)) continue;
-    best = draft;
-    bestOff = off;
+    choice++;
+    if (best === undefined || Math.abs(draft.weight - weight) < Math.abs(best.weight - weight)) best = draft;
   }
   return best;
+}
+
+/** The node's copies in turn, round and round. It must have one. */
+function nextCopy(holder: Holder): Draft {
+  const next = holder.cursor?.next();
+  if (next?.done === false) return next.value;
+  holder.cursor = holder.groups.values();
+  return holder.cursor.next().value!;
 }
 
 /** Whether every copy on `from`, if moved to `zone`, would share its zone with more copies of its slot than it does now. */

@@ -16,6 +16,8 @@ import { type Move, type MoveGroup, type MoveNode, type MovePlan, planMoves } fr
 
 /** Copies that a node receives at once. */
 const ARRIVALS_MAX = 2;
+/** One change begins moves in any one table, and in further tables of so many slots together: their records must fit into one transaction. */
+const FURTHER_SLOTS_MAX = 64;
 /** While the average slot is smaller than this, size adds little to a copy's weight (see `shares`). */
 const BYTES_THAT_COUNT = 16 * 1024 * 1024;
 /** While the average slot runs fewer commands a second than this, load adds little to a copy's weight. */
@@ -51,32 +53,42 @@ export function isDone(operation: Operation, state: State, view: NodesView): boo
 /** The planned moves that have not begun and are still possible. */
 export function notBegun(moves: readonly Move[], state: State, view: NodesView): readonly Move[] {
   if (moves.length === 0) return moves;
-  const groups = new Map(groupsOf(state).map((group) => [group.groupId, group]));
+  const places = placesByGroup(state);
   const nodes = nodesById(state);
   return moves.filter((move) => {
-    const group = groups.get(move.groupId);
+    const group = places.get(move.groupId)?.group;
     return group !== undefined && isPossible(move, group, nodes, view);
   });
 }
 
-/** The change that begins the moves that can begin now, in the first table that has any. Undefined if all must wait. */
+/** The change that begins the moves that can begin now. Undefined if all must wait. */
 export function beginMoves(moves: readonly Move[], state: State, view: NodesView): Change | undefined {
   const arrivals = arrivalsByNode(groupsOf(state), view);
   const nodes = nodesById(state);
-  for (const table of state.tables) {
-    const begun = new Map<number, GroupInfo>();
-    const byGroup = new Map(table.groups.map((group) => [group.groupId, group]));
-    for (const move of moves) {
-      const group = begun.get(move.groupId) ?? byGroup.get(move.groupId);
-      const coming = arrivals.get(move.toNodeId) ?? 0;
-      if (group === undefined || begun.has(move.groupId) || coming >= ARRIVALS_MAX) continue;
-      if (!isSettled(group, view) || !isPossible(move, group, nodes, view)) continue;
-      arrivals.set(move.toNodeId, coming + 1);
-      begun.set(move.groupId, moved(group, move));
-    }
-    if (begun.size > 0) return { putTable: withGroups(table, begun) };
+  const places = placesByGroup(state);
+  const begun = new Map<TableInfo, Map<number, GroupInfo>>();
+  let slotsLeft = FURTHER_SLOTS_MAX;
+  for (const move of moves) {
+    const coming = arrivals.get(move.toNodeId) ?? 0;
+    const place = places.get(move.groupId);
+    if (place === undefined || coming >= ARRIVALS_MAX) continue;
+    const { table, group } = place;
+    const ofTable = begun.get(table);
+    const slots = ofTable === undefined && begun.size > 0 ? table.slots : 0;
+    if (slots > slotsLeft || ofTable?.has(move.groupId)) continue;
+    if (!isSettled(group, view) || !isPossible(move, group, nodes, view)) continue;
+    slotsLeft -= slots;
+    arrivals.set(move.toNodeId, coming + 1);
+    begun.set(table, (ofTable ?? new Map()).set(move.groupId, moved(group, move)));
   }
-  return undefined;
+  if (begun.size === 0) return undefined;
+  return { putTables: [...begun].map(([table, groups]) => withGroups(table, groups)) };
+}
+
+function placesByGroup({ tables }: State): ReadonlyMap<number, { table: TableInfo; group: GroupInfo }> {
+  const places = new Map<number, { table: TableInfo; group: GroupInfo }>();
+  for (const table of tables) for (const group of table.groups) places.set(group.groupId, { table, group });
+  return places;
 }
 
 function nodesById({ nodes }: State): ReadonlyMap<number, NodeRecord> {

@@ -6,6 +6,7 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
+import { type MoveNode, planMoves } from '../../../src/pm/moves/plan.js';
 import type { Steps } from '../../growth/steps.js';
 import { EVENTS, type LargeEvent, splitNewTable } from './events.js';
 import type { LargeShape } from './large-world.js';
@@ -64,6 +65,24 @@ test('slots that stay as they are add nothing to what a change of the topology c
     ([name, steps]) => NODES_CODE.test(name) && steps > 3 * (known.get(name) ?? 0) + 3 * SLOTS_ELSEWHERE,
   );
   assert.deepEqual(steep, []);
+});
+
+test('to plan a rebalance takes steps by the copies that move, not by their square', () => {
+  const planned = (slots: number): number => {
+    const nodes = Array.from({ length: 6 }, (_, at): MoveNode => {
+      return { nodeId: at + 1, role: 'takes', host: `host-${at}`, zone: `zone-${at % 3}` };
+    });
+    const groups = Array.from({ length: slots }, (_, at) => ({
+      groupId: at + 1,
+      nodeIds: [1, 2, 3],
+      weight: 1 + at / slots,
+    }));
+    counter.take();
+    assert.ok(planMoves(nodes, groups, { even: true }).moves.length > slots);
+    return [...counter.take().values()].reduce((sum, steps) => sum + steps, 0);
+  };
+  const [few, many] = [planned(250), planned(2000)];
+  assert.ok(many <= few * STEEPER, `${few} steps, then ${many}`);
 });
 
 async function measured(shape: LargeShape, events: readonly LargeEvent[]): Promise<readonly Measured[]> {
