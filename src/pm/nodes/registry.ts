@@ -61,6 +61,8 @@ export class NodeRegistry {
   readonly busySlots = new BusySlots();
   private readonly lastingLoads = new LastingLoads();
   private readonly nodes = new Map<number, KnownNode>();
+  /** Nodes whose last report names a damaged member. A planner asks for them after each report, so they are not searched for. */
+  private readonly damagedNodes = new Set<number>();
   private readonly leaders = new Map<number, LeaderView>();
   /** group -> nodes whose last report has a replica of it. */
   private readonly holders = new Map<number, Set<number>>();
@@ -106,6 +108,8 @@ export class NodeRegistry {
     node.report = report;
     node.hasReported = true;
     node.damaged = new Map(report.damaged?.map((member) => [member.groupId, member]));
+    if (node.damaged.size > 0) this.damagedNodes.add(report.nodeId);
+    else this.damagedNodes.delete(report.nodeId);
     node.heardMs = this.env.monotonicMs();
     if (isNews) this.noteReplicas(node, report);
   }
@@ -152,7 +156,7 @@ export class NodeRegistry {
   }
 
   get damagedNodeIds(): readonly number[] {
-    return [...this.nodes].flatMap(([nodeId, { damaged }]) => (damaged.size > 0 ? [nodeId] : []));
+    return [...this.damagedNodes];
   }
 
   /** What the node last reported as wrong with its own member. */
@@ -181,6 +185,7 @@ export class NodeRegistry {
     this.forgetLeadership(nodeId, () => true);
     this.noteHolder(nodeId, this.nodes.get(nodeId)?.replicas ?? new Map(), new Map());
     this.nodes.delete(nodeId);
+    this.damagedNodes.delete(nodeId);
   }
 
   /** The highest epoch that any node has reported. */

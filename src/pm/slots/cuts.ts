@@ -5,6 +5,7 @@
  * new slot's group (`sisterId`) reports a leader. The old slot keeps its number, and the new one gets the next.
  */
 
+import { invariant } from '../../assert.js';
 import { changingGroups } from '../../cluster/changing-groups.js';
 import type { Cut, GroupMember, Position, TableInfo } from '../../cluster/topology.js';
 import { HASH_SLOTS } from '../../slot/model/hash.js';
@@ -83,10 +84,21 @@ export function asChosen({ chosenSlots: _older, ...table }: TableInfo): TableInf
   return table;
 }
 
+/** A slot takes part in one split or merge at a time: nodes would carry out only the first one that they find. */
+export function requireUnchanging(table: TableInfo, groupIds: readonly number[]): void {
+  const changing = changingGroups(table);
+  const isEachNew = new Set([...changing, ...groupIds]).size === changing.size + groupIds.length;
+  invariant(isEachNew, 'a slot is to be split or merged twice at a time', { table: table.name, groupIds });
+}
+
 export type WantedCut = Pick<Cut, 'groupId' | 'at'>;
 
 /** Adds the cuts to the table, with group ids for the new slots. */
 export function withCuts({ cluster }: State, table: TableInfo, wanted: readonly WantedCut[]): Change {
+  requireUnchanging(
+    table,
+    wanted.map(({ groupId }) => groupId),
+  );
   const cuts = wanted.map((cut, i) => ({ ...cut, sisterId: cluster.nextGroupId + i }));
   return {
     putTable: { ...table, cuts: [...(table.cuts ?? []), ...cuts] },

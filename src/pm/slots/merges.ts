@@ -9,13 +9,19 @@ import { invariant } from '../../assert.js';
 import { changingGroups } from '../../cluster/changing-groups.js';
 import { desiredNodeIds, isAsDesired } from '../../cluster/group-members.js';
 import type { GroupInfo, Merge, TableInfo } from '../../cluster/topology.js';
-import { intervalOf, intervalOfGroup, slotAfter, withoutSource } from '../../slot/model/layout.js';
+import {
+  intervalOf,
+  intervalOfGroup,
+  slotAfter,
+  slotOfGroup,
+  withoutSource,
+} from '../../slot/model/layout.js';
 import { compared, joined, textOf } from '../../slot/model/position.js';
 import { PmError } from '../errors.js';
 import { type Change, type State, slotNamed, tableNamed } from '../model.js';
 import type { NodesView } from '../nodes/removal.js';
 import { withMembers } from '../tables.js';
-import { asChosen, type LeadersView, sizeOf } from './cuts.js';
+import { asChosen, type LeadersView, requireUnchanging, sizeOf } from './cuts.js';
 
 /** Merges of one table at a time. */
 const MERGES_AT_ONCE = 4;
@@ -35,6 +41,10 @@ export function mergeOf(state: State, name: string, slot: number): Change {
 }
 
 export function withMerges(table: TableInfo, wanted: readonly Merge[]): Change {
+  requireUnchanging(
+    table,
+    wanted.flatMap(({ groupId, guestId }) => [groupId, guestId]),
+  );
   return { putTable: { ...table, merges: [...(table.merges ?? []), ...wanted] } };
 }
 
@@ -77,11 +87,11 @@ function mergeOfTwo({ groups }: TableInfo, slot: number, next: number): Merge {
   return { groupId: host.groupId, guestId: guest.groupId };
 }
 
-/** The change that removes the source slot of the first merge that is complete; undefined if none is. */
+/** The change that removes the source slots of complete merges, in the first table that has any; undefined if there are none. */
 export function doneMerges(state: State, view: NodesView): Change | undefined {
   for (const table of state.tables) {
-    const done = table.merges?.find((merge) => isDone(table, merge, view));
-    if (done !== undefined) return { putTable: withoutSource(table, done) };
+    const done = (table.merges ?? []).filter((merge) => isDone(table, merge, view));
+    if (done.length > 0) return { putTable: done.reduce(withoutSource, table) };
   }
   return undefined;
 }
@@ -97,7 +107,7 @@ function isDone(table: TableInfo, { groupId, guestId }: Merge, view: NodesView):
 export function alignedCopies(state: State, view: NodesView): Change | undefined {
   for (const table of state.tables) {
     for (const { groupId, guestId } of table.merges ?? []) {
-      const [host, guest] = [groupId, guestId].map((id) => table.groups.find((one) => one.groupId === id));
+      const [host, guest] = [groupId, guestId].map((id) => table.groups[slotOfGroup(table, id) ?? -1]);
       invariant(host !== undefined && guest !== undefined, 'a merge of a slot that its table has not', {
         table: table.name,
         groupId,

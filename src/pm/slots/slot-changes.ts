@@ -6,7 +6,7 @@
 import { changingGroups } from '../../cluster/changing-groups.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Env } from '../../env.js';
-import type { Change, State } from '../model.js';
+import { applyChange, type Change, type State } from '../model.js';
 import { ended, isOfSlots, isRunning, withOperation } from '../moves/operation.js';
 import type { NodeRegistry } from '../nodes/registry.js';
 import type { Planner, Step } from '../planning.js';
@@ -18,6 +18,8 @@ import { slotsLeft } from './slots-left.js';
 export class SlotChanges implements Planner {
   readonly waiting = 'slots are not split or merged yet';
   readonly isUrgent = true;
+  /** A state without any split or merge. Each report of a node asks again, and need not look at all tables then. */
+  private idleState: State | undefined;
 
   constructor(
     private readonly env: Pick<Env, 'wallMs'>,
@@ -26,15 +28,27 @@ export class SlotChanges implements Planner {
   ) {}
 
   next(state: State): Step | undefined {
+    if (state === this.idleState || !hasSlotChanges(state)) {
+      this.idleState = state;
+      return undefined;
+    }
     this.growth.noteChanges(state);
-    const change = this.finished(state) ?? this.nextOfOperations(state);
+    const finished = this.finished(state);
+    const change = finished ? this.withNext(finished, state) : this.nextOfOperations(state);
     return change && { change };
+  }
+
+  /** Lets the table's next splits or merges begin with the change that makes room for them: each change goes to every node. */
+  private withNext(finished: Change, state: State): Change {
+    const next = this.nextOfOperations(applyChange(state, state.cluster, finished));
+    return next?.putTable !== undefined && next.putTable.tableId === finished.putTable?.tableId
+      ? next
+      : finished;
   }
 
   /** The next change for splits and merges under way: it records one that has finished, or moves replicas for a merge. */
   private finished(state: State): Change | undefined {
     const { nodeRegistry } = this;
-    if (!state.tables.some((table) => changingGroups(table).size > 0)) return undefined;
     return (
       doneCuts(state, (groupId) => nodeRegistry.votersOf(groupId)) ??
       doneMerges(state, nodeRegistry) ??
@@ -54,6 +68,13 @@ export class SlotChanges implements Planner {
     }
     return undefined;
   }
+}
+
+function hasSlotChanges({ tables, operations }: State): boolean {
+  return (
+    tables.some((table) => changingGroups(table).size > 0) ||
+    operations.some((one) => isRunning(one) && isOfSlots(one))
+  );
 }
 
 /** Splits if the table has too few slots, merges if it has too many; never both kinds at once. */
