@@ -19,6 +19,8 @@ export const LANE_CODES: Readonly<Record<Lane, number>> = {
 
 interface LaneQueue {
   readonly lane: Lane;
+  readonly sender: SimTransport;
+  readonly receiver: SimTransport;
   readonly messages: Buffer[];
   bytes: number;
   lastArrivalUs: number;
@@ -63,7 +65,7 @@ export class Connection {
 
   /** Outside of the lane's order, and whatever becomes of the link and the connection meanwhile. */
   private stray(lane: Lane, message: Buffer, delayUs: number): void {
-    const [sender, receiver] = this.endsOf(lane);
+    const { sender, receiver } = this.queueOf(lane);
     if (this.network.isCut(sender.nodeId, receiver.nodeId)) return;
     const run = (): void => receiver.handlers.onMessage(sender.nodeId, lane, message);
     this.network.scheduler.after(delayUs, 'net stray', receiver.owner, run, LANE_CODES[lane]);
@@ -72,8 +74,7 @@ export class Connection {
   /** What stalled on this direction goes on. */
   resume(from: NodeId, to: NodeId): void {
     for (const queue of this.lanes.values()) {
-      const [sender, receiver] = this.endsOf(queue.lane);
-      if (sender.nodeId !== from || receiver.nodeId !== to) continue;
+      if (queue.sender.nodeId !== from || queue.receiver.nodeId !== to) continue;
       for (; queue.stalled > 0; queue.stalled--) this.arriveLater(queue);
     }
   }
@@ -94,7 +95,8 @@ export class Connection {
   private queueOf(lane: Lane): LaneQueue {
     let queue = this.lanes.get(lane);
     if (queue === undefined) {
-      queue = { lane, messages: [], bytes: 0, lastArrivalUs: 0, stalled: 0 };
+      const [sender, receiver] = isAnswer(lane) ? [this.acceptor, this.dialer] : [this.dialer, this.acceptor];
+      queue = { lane, sender, receiver, messages: [], bytes: 0, lastArrivalUs: 0, stalled: 0 };
       this.lanes.set(lane, queue);
     }
     return queue;
@@ -104,20 +106,19 @@ export class Connection {
     const { scheduler } = this.network;
     const atUs = Math.max(queue.lastArrivalUs + 1, scheduler.nowUs + this.network.delayUs());
     queue.lastArrivalUs = atUs;
-    const [, receiver] = this.endsOf(queue.lane);
     scheduler.after(
       atUs - scheduler.nowUs,
       'net arrival',
-      receiver.owner,
+      queue.receiver.owner,
       () => this.arrive(queue),
       LANE_CODES[queue.lane],
     );
   }
 
   private arrive(queue: LaneQueue): void {
-    const [sender, receiver] = this.endsOf(queue.lane);
+    const { sender, receiver } = queue;
     if (queue.messages.length === 0 || this.replaced) return;
-    if (isAnswer(queue.lane) && (this.broken || !this.up)) return this.discard(queue);
+    if ((this.broken || !this.up) && isAnswer(queue.lane)) return this.discard(queue);
     if (this.network.isCut(sender.nodeId, receiver.nodeId)) {
       if (!this.broken) queue.stalled++;
       return;
@@ -130,9 +131,5 @@ export class Connection {
   /** The dialer takes nothing before its onUp and nothing after its onDown. */
   private discard(queue: LaneQueue): void {
     queue.bytes -= queue.messages.shift()!.length;
-  }
-
-  private endsOf(lane: Lane): readonly [sender: SimTransport, receiver: SimTransport] {
-    return isAnswer(lane) ? [this.acceptor, this.dialer] : [this.dialer, this.acceptor];
   }
 }

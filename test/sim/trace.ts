@@ -8,7 +8,13 @@ const kindNumbers = new Map<string, number>();
 export class Trace {
   private high = 0x811c9dc5;
   private low = 0x1b873593;
-  private readonly last: string[] = new Array(KEPT_EVENTS).fill('');
+  /** A ring of the last events. They become text only for a report: to format each took longer than many an event. */
+  private readonly last = Array.from({ length: KEPT_EVENTS }, () => ({
+    atUs: 0,
+    kind: '',
+    ownerId: 0,
+    size: 0,
+  }));
   private count = 0;
 
   event(atUs: number, kind: string, ownerId: number, size: number): void {
@@ -16,7 +22,11 @@ export class Trace {
     this.fold(numberOf(kind));
     this.fold(ownerId);
     this.fold(size);
-    this.last[this.count++ % KEPT_EVENTS] = `${(atUs / 1000).toFixed(3)} ms  #${ownerId} ${kind} ${size}`;
+    const kept = this.last[this.count++ % KEPT_EVENTS]!;
+    kept.atUs = atUs;
+    kept.kind = kind;
+    kept.ownerId = ownerId;
+    kept.size = size;
   }
 
   fold(value: number): void {
@@ -33,7 +43,9 @@ export class Trace {
   /** Oldest first. */
   lastEvents(): readonly string[] {
     const from = this.count % KEPT_EVENTS;
-    return [...this.last.slice(from), ...this.last.slice(0, from)].filter((line) => line !== '');
+    return [...this.last.slice(from), ...this.last.slice(0, from)]
+      .filter(({ kind }) => kind !== '')
+      .map(({ atUs, kind, ownerId, size }) => `${(atUs / 1000).toFixed(3)} ms  #${ownerId} ${kind} ${size}`);
   }
 }
 

@@ -1,5 +1,7 @@
 /** What befalls a large cluster, in the order in which it makes sense. Each ends when the cluster has come to rest again. */
+import assert from 'node:assert/strict';
 import { seededRandom } from '../../../src/random.js';
+import type { Fate } from '../history.js';
 import { type Next, SimClient } from '../sim-clients.js';
 import type { SimMachine } from '../sim-machine.js';
 import type { LargeWorld } from './large-world.js';
@@ -64,8 +66,10 @@ export const EVENTS: Readonly<Record<string, LargeEvent>> = {
       const added = Array.from({ length: count }, () => world.addMachine());
       for (const machine of added) machine.boot();
       await world.wait('new nodes', () => added.every(({ node }) => node?.placementUp === true));
+      const before = world.newcomers;
       const { moves } = await world.answer(world.manager.operations.rebalance(false));
       await world.settle();
+      assert.equal(world.newcomers - before, moves.length, 'other copies have moved than were planned');
       return `${count} nodes are added, ${moves.length.toLocaleString('en')} copies move there`;
     },
   },
@@ -100,7 +104,8 @@ async function restart(world: LargeWorld, machine: SimMachine): Promise<void> {
 function load(world: LargeWorld, table: string): readonly SimClient[] {
   const clients = Array.from({ length: CLIENTS }, (_, at) => {
     const dice = seededRandom(at, 0x10ad);
-    const next = (): Next => ({ argv: ['SET', `key${dice.below(100_000)}`, 'value'], settle: () => {} });
+    const settle = (fate: Fate): void => assert.equal(fate, 'done', 'a write failed while slots were split');
+    const next = (): Next => ({ argv: ['SET', `key${dice.below(100_000)}`, 'value'], settle });
     const settings = { pipeline: 2, thinkUsMax: THINK_US_MAX, table };
     return new SimClient(at + 1, 1 + (at % world.machines.length), world, dice, settings, next);
   });

@@ -9,6 +9,7 @@ import type { Log } from '../../../src/env.js';
 import { nodeConfigSchema, settingsOf } from '../../../src/node/world/config.js';
 import type { NodeSettings } from '../../../src/node/world/settings.js';
 import { pmConfigSchema } from '../../../src/pm/config.js';
+import { groupsOf } from '../../../src/pm/model.js';
 import { growthLimits } from '../../../src/pm/server.js';
 import { seededRandom } from '../../../src/random.js';
 import { QUIET_WORLD } from '../crash-script.js';
@@ -158,6 +159,14 @@ export class LargeWorld implements ClientsWorld {
 
   get topologySlots(): number {
     return this.placement.topology!.tables.reduce((sum, { slots }) => sum + slots, 0);
+  }
+
+  /** How many members groups have been given since they were made. */
+  get newcomers(): number {
+    return groupsOf(this.manager.state()).reduce(
+      (sum, { nextIncarnation = 1 }) => sum + nextIncarnation - 1,
+      0,
+    );
   }
 
   /** Each node has the newest topology. */

@@ -1,5 +1,4 @@
 /** What nodes and the manager send and save, counted where it leaves them. */
-import { decodeHeartbeat } from '../../../src/rpc/heartbeat-codec.js';
 import type { Lane, NodeId } from '../../../src/rpc/transport.js';
 import type { AppendFile, Files } from '../../../src/storage/files.js';
 
@@ -10,6 +9,9 @@ export interface Amounts {
   /** Written to files. */
   savedBytes: number;
 }
+
+/** The first byte of a heartbeat (src/rpc/heartbeat-codec.ts). To call its decoder here would count as steps of the node. */
+const HEARTBEAT = 0;
 
 const nothing = (): Amounts => ({ messages: 0, bytes: 0, savedBytes: 0 });
 
@@ -29,7 +31,7 @@ export class Traffic {
   }
 
   sent(from: NodeId, _to: NodeId, lane: Lane, message: Buffer): void {
-    if (lane === 'control' && decodeHeartbeat(message) !== undefined) this.heartbeats++;
+    if (lane === 'control' && message[0] === HEARTBEAT) this.heartbeats++;
     add(this.of(from), message.length);
   }
 
