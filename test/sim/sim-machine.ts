@@ -237,6 +237,7 @@ export class SimMachine {
   /** Commands cost no virtual time: what they would take is reckoned, and no more than there was. */
   private busyMs(): number {
     const { commandMs = 0 } = this.parts;
+    if (commandMs === 0) return 0;
     const nowMs = this.life!.monotonicMs();
     let workMs = 0;
     for (const [groupId, { runs }] of this.node?.view.costs.runCounts ?? []) {
