@@ -43,8 +43,7 @@ export function balanceLeaders(
 ): ReadonlyMap<number, number> {
   const board = new Board(groups, movesMax);
   const byTable = grouped(groups, ({ tableId }) => tableId);
-  for (const tableId of board.tableIds())
-    board.even(byTable.get(tableId)!, board.countsOf(tableId), () => true);
+  for (const tableId of board.tableIds()) board.even(byTable.get(tableId)!, board.countsOf(tableId));
   board.even(groups, board.overall, (group, to) => board.keepsTableEven(group, to));
   return board.moves();
 }
@@ -89,17 +88,32 @@ class Board {
     return this.byTable.get(tableId)!;
   }
 
-  /** Makes `counts` as even as moves of these groups can. */
-  even(movable: readonly GroupLeadership[], counts: Counts, allowed: Allowed): void {
+  /** Makes `counts` as even as moves of these groups can. Without `allowed` a group may move to any of its targets. */
+  even(movable: readonly GroupLeadership[], counts: Counts, allowed?: Allowed): void {
     const led = new Map([...counts.keys()].map((nodeId) => [nodeId, new Set<GroupLeadership>()]));
     for (const group of movable) led.get(this.leaderOf.get(group.groupId)!)!.add(group);
-    const edgesOf = (from: number): readonly Edge[] => this.edges(from, led.get(from)!, allowed);
-    for (let path = this.nextPath(counts, edgesOf); path !== undefined; path = this.nextPath(counts, edgesOf))
+    // A search may visit every node, and a move changes the edges of only two: the others are kept for the next search.
+    const known = new Map<number, readonly Edge[]>();
+    const edgesOf = (from: number): readonly Edge[] => {
+      if (!known.has(from)) known.set(from, this.edges(from, led.get(from)!, allowed));
+      return known.get(from)!;
+    };
+    for (
+      let path = this.nextPath(counts, edgesOf);
+      path !== undefined;
+      path = this.nextPath(counts, edgesOf)
+    ) {
       for (const { group, to } of path) {
-        led.get(this.leaderOf.get(group.groupId)!)!.delete(group);
+        const from = this.leaderOf.get(group.groupId)!;
+        led.get(from)!.delete(group);
         led.get(to)!.add(group);
+        known.delete(from);
+        known.delete(to);
         this.move(group, to);
       }
+      // What is allowed may have changed for any node.
+      if (allowed !== undefined) known.clear();
+    }
   }
 
   /** A path that makes `counts` more even; undefined when there is none. */
@@ -130,11 +144,11 @@ class Board {
   }
 
   /** A node's outgoing edges, sorted by target, one for each target. A group that has moved already is preferred: it costs no further transfer. */
-  private edges(from: number, led: Iterable<GroupLeadership>, allowed: Allowed): readonly Edge[] {
+  private edges(from: number, led: Iterable<GroupLeadership>, allowed?: Allowed): readonly Edge[] {
     const out = new Map<number, Edge>();
     for (const group of led) {
       for (const to of group.targetNodeIds) {
-        if (to === from || !allowed(group, to)) continue;
+        if (to === from || allowed?.(group, to) === false) continue;
         const known = out.get(to);
         if (known === undefined || (from !== group.leaderNodeId && !this.hasMoved(known.group))) {
           out.set(to, { group, to });
@@ -172,8 +186,14 @@ function shortestPath(
   reached.add(source);
   let level: readonly (readonly Edge[])[] = [[]];
   while (level.length > 0) {
-    const next = level.flatMap((path) => edgesOf(path.at(-1)?.to ?? source).map((edge) => [...path, edge]));
-    level = next.filter((path) => !reached.has(endOf(path)) && reached.add(endOf(path)));
+    const next: (readonly Edge[])[] = [];
+    for (const path of level)
+      for (const edge of edgesOf(path.at(-1)?.to ?? source)) {
+        if (reached.has(edge.to)) continue;
+        reached.add(edge.to);
+        next.push([...path, edge]);
+      }
+    level = next;
     const goals = level.filter((path) => counts.get(endOf(path))! <= counts.get(source)! - 2);
     if (goals.length > 0) {
       return goals.reduce((best, path) =>

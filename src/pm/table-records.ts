@@ -109,7 +109,7 @@ export function decodeTables(stored: StoredTables): readonly TableInfo[] {
     .sort((a, b) => a.tableId - b.tableId);
 }
 
-/** The table's own record comes last: where records are written one by one (recover.ts), no reader finds it without its parts. */
+/** The table's own record comes last: where records are written one by one (home/recover.ts), no reader finds it without its parts. */
 function wholeWrites(table: TableInfo): readonly StoreWrite[] {
   const rows = table.groups.map(encodeGroupRow);
   const parts = partKeys(table).map((key, at): StoreWrite => {
