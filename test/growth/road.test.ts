@@ -5,8 +5,8 @@ import { filesCrossed } from './road.js';
 
 /** These bounds only ever shrink. */
 const FILES_MAX = [
-  ['GET key', 64],
-  ['SET key value', 135],
+  ['GET key', 53],
+  ['SET key value', 97],
 ] as const;
 
 for (const [command, most] of FILES_MAX) {
