@@ -37,7 +37,7 @@ export interface LocalCluster {
   stop(): Promise<void>;
 }
 
-/** Distance between a node's RESP port and its other ports (docs/operations.md, "Ports"). PM's ports come behind the last node's. */
+/** Distance between a node's RESP port and its other ports (docs/settings.md, "Ports"). PM's ports come behind the last node's. */
 const PM_OFFSET = 500;
 const NODES_MAX = 64;
 /** First port to try: Linux uses higher ones for outgoing connections. */
