@@ -1,7 +1,7 @@
 /** The bank of bugs is kept with the code: each still fits its place. That each is found is a long test (bug-bank.long.ts). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { misfits, parseBug, readBugs } from './bug-bank.js';
+import { misfits, parseBug, readBugs, worldsOf } from './bug-bank.js';
 
 /** Fewer, and somebody emptied the bank. */
 const BUGS_MIN = 25;
@@ -23,4 +23,8 @@ test('each bug of the bank still has its place in the source, exactly one', () =
   assert.ok(bugs.length >= BUGS_MIN, `only ${bugs.length} bugs`);
   assert.deepEqual(bugs.flatMap(misfits), []);
   for (const { name, what, edits } of bugs) assert.ok(what.endsWith('.') && edits.length > 0, name);
+});
+
+test('worlds of each kind look for some bug, also after files were moved', () => {
+  assert.deepEqual(new Set(readBugs().map(worldsOf)), new Set(['carried', 'disks', 'long']));
 });

@@ -47,6 +47,8 @@ const BUGS = join(packageRoot, 'test/sim/bugs');
 const COPIED = ['src', 'test/sim', 'test/growth/steps.ts', 'jepsen-style', 'proto', 'package.json'];
 /** Of the compiler's house rules, those that a bug may break. */
 const LENIENT = ['--noUnusedLocals', 'false', '--noUnusedParameters', 'false'];
+/** A larger young generation spares the simulator most of its collections. */
+const SEMI_SPACE = '--max-semi-space-size=96';
 
 export function readBugs(): readonly Bug[] {
   const names = readdirSync(BUGS).filter((name) => name.endsWith('.patch'));
@@ -74,9 +76,18 @@ export function misfits({ name, edits }: Bug): readonly string[] {
   });
 }
 
-/** Such bugs are looked for in worlds whose nodes carry the placement manager. */
-const CARRIED =
-  /^src\/(pm\/slot-store|node\/replicas\/manager-replica|commands\/metadata-step|cluster\/metadata-slot)\.ts$/;
+/** The worlds in which a bug is looked for, by the files that it changes. All other bugs are looked for in long worlds. */
+const WORLDS: readonly (readonly [paths: RegExp, worlds: 'carried' | 'disks'])[] = [
+  [
+    /^src\/(pm\/stores\/slot|node\/replicas\/manager-replica|commands\/metadata-step|cluster\/metadata-slot)\.ts$/,
+    'carried',
+  ],
+  [/^src\/pm\/copies\//, 'disks'],
+];
+
+export function worldsOf({ edits }: Bug): 'carried' | 'disks' | 'long' {
+  return WORLDS.find(([paths]) => edits.some(({ path }) => paths.test(path)))?.[1] ?? 'long';
+}
 
 /** A copy of the program for one bug after the other; each worker has its own. */
 export class BuggyCopy {
@@ -107,11 +118,8 @@ export class BuggyCopy {
       const tsc = join(packageRoot, 'node_modules/typescript/bin/tsc');
       const built = await run([tsc, '-p', this.folder, ...LENIENT]);
       if (built.status !== 0) return ended(undefined, `does not compile: ${built.output}`);
-      const worlds = bug.edits.some(({ path }) => CARRIED.test(path)) ? ['carried'] : [];
-      const hunt = await run([
-        join(this.folder, 'dist/test/sim/bug-hunt.js'),
-        ...[String(seedsMax), ...worlds],
-      ]);
+      const hunter = join(this.folder, 'dist/test/sim/bug-hunt.js');
+      const hunt = await run([SEMI_SPACE, hunter, String(seedsMax), worldsOf(bug)]);
       const found = /^found (\d+) (.*)$/m.exec(hunt.output);
       if (found !== null) return ended(Number(found[1]), found[2]!);
       return ended(
