@@ -173,15 +173,15 @@ function cached<Input, T>(
   };
 }
 
+/** Rows beyond the last slot don't count: 859279b read those of emptied parts back, and stored them again. */
 function complete(table: TableInfo): TableInfo {
   const { slots, groups } = table;
-  return groups.length >= slots
-    ? table
-    : damaged(table, `its records hold ${groups.length} of its ${slots} slots`);
+  if (groups.length < slots) damaged(table, `its records hold ${groups.length} of its ${slots} slots`);
+  return groups.length === slots ? table : { ...table, groups: groups.slice(0, slots) };
 }
 
 function damaged({ name }: TableInfo, why: string): never {
-  const remedy = 'restore the store, or make the metadata anew from the nodes (talus pm recover)';
+  const remedy = 'restore the store, or make the metadata anew in an empty one (talus pm recover)';
   throw new PmError('DATA_LOSS', `the metadata of table ${name} is damaged, as ${why}: ${remedy}`);
 }
 

@@ -98,6 +98,18 @@ test('a merge that empties a part deletes it, and a part that an earlier version
   assert.deepEqual(store.state.tables, [tableOf(2 * GROUPS_A_RECORD)]);
 });
 
+test('a row that an earlier version stored beyond the last slot is not read, and the table can be written again', () => {
+  const store = new Store(TABLE_CHANGES_LEVEL - 1);
+  const slots = 2 * GROUPS_A_RECORD - 1;
+  store.commit({ putTable: tableOf(slots + 1) });
+  const withExtraRow = store.records.get('meta/groups/20/1')!;
+  store.commit({ putTable: tableOf(slots) });
+  store.records.set(withExtraRow.key, withExtraRow);
+  assert.deepEqual(store.state.tables, [tableOf(slots)]);
+  store.write(stateWrites(store.state));
+  assert.deepEqual(store.state.tables, [tableOf(slots)]);
+});
+
 test('through splits, merges and moves another PM reads what was stored, and a dropped table leaves nothing behind', () => {
   for (const slots of [WHOLE_SLOTS_MAX, GROUPS_A_RECORD]) {
     const [store, history] = storeWith(slots);
