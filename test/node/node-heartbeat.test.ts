@@ -93,7 +93,7 @@ test('a node that was stopped itself listens anew before it judges', async () =>
 
 test('what time it is in a slot is not learned from words that waited while this node stood still', () => {
   const told: number[] = [];
-  const slot = { leaderNodeId: 2, clock: { told: (timeMs: number) => void told.push(timeMs) } };
+  const slot = { leaderNodeId: 2, clock: { reported: (timeMs: number) => void told.push(timeMs) } };
   const replicas = { get: () => slot, diskPressure: { heard: () => {} } } as unknown as Replicas;
   const content = new HeartbeatContent({ monotonicMs: () => 0 }, replicas);
   const frame = { space: AMPLE, stopping: false, busyMs: 0 } as const;
