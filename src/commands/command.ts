@@ -138,6 +138,7 @@ export interface WriteRow extends RowBase {
   weight?(args: Args): number;
   /** May such a call turn out to change nothing? Then it is tried as a read first (slot/trials.ts). */
   mayOnlyRead?(args: Args): boolean;
+  /** Runs the command; state-machine.ts calls it. Each row names its own function: that of SET is in strings/string.ts. */
   write(txn: Txn, args: Args, ctx: WriteContext, scripts: ScriptEngine): Reply;
 }
 

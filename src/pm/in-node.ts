@@ -26,6 +26,7 @@ export interface CarrierSettings
   readonly managerHttpPort?: number | undefined;
 }
 
+/** The node that carries the manager, as the manager sees it. */
 export interface Carrier {
   readonly slot: MetadataSlot;
   readonly env: Env;

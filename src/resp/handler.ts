@@ -15,8 +15,10 @@ export const CLOSE = { kind: 'close' } as const;
  * reply to another.
  */
 export type Ending = Reply | typeof SILENCE | typeof CLOSE;
+/** Ends a request. It leads to `Connection.answer` (connection.ts), which keeps the replies in order. */
 export type Answer = (ending: Ending) => void;
 
+/** In a node this is `ClientSession` (node/clients/session.ts); `open` in node/process.ts makes one for each connection. */
 export interface RequestHandler {
   /**
    * `answer` is called exactly once, now or later. `hold`: no further request of this connection is parsed before this answer (AUTH,

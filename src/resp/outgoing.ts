@@ -5,6 +5,8 @@
  * For a client that reads, the stream has little more than `replyBytesSoft`. The rest waits as data, which is shared with the state. A
  * client that writes its whole pipeline first may leave more unread the longer it takes nothing (unread.ts), and all of that is encoded:
  * many small replies are smaller so.
+ *
+ * This file only reports that a bound is passed. `Connection` cuts the client off, in `answer`, `push` and `stuck`.
  */
 import { invariant } from '../assert.js';
 import type { ByteStream } from './byte-stream.js';

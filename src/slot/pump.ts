@@ -1,5 +1,6 @@
 /**
  * Drives all slots of a node: one turn takes what every woken slot has ready, and one binlog batch carries it all.
+ * One turn of the event loop may hold several turns of the pump. What a slot does in its turn, and in which order, is in `Slot.collect` (slot.ts).
  *
  * Save, then send: a vote, an ack or any other message that depends on a record is sent when the record's batch is durable.
  *
@@ -32,6 +33,7 @@ const SYNC_LATER_MS = 500;
 
 export class Pump<R> implements SlotPump<Slot<R>> {
   private readonly slots = new Set<Slot<R>>();
+  /** Slots that have work for the pump's next turn. */
   private woken = new Set<Slot<R>>();
   /** Slots that may be waiting for the clock: checked at every tick. */
   private readonly awake = new Set<Slot<R>>();
@@ -64,7 +66,7 @@ export class Pump<R> implements SlotPump<Slot<R>> {
     private readonly binlog: Binlog,
     private readonly tickMs: number,
     private readonly fatal: (why: unknown) => void,
-    /** Called when the messages of this turn may be sent. */
+    /** Called when the messages of this turn may be sent: the node flushes its outbox (node/peers/outbox.ts). */
     private readonly turnEnded: () => void,
   ) {}
 

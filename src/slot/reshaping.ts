@@ -2,8 +2,8 @@
  * A replica's own side of a split or a merge of its slot (node/splits/splits.ts, merges.ts).
  *
  * The leader's replica is held before such a change is logged: new writes wait, and go into no entry yet, while reads still run. Once the change is
- * applied, each replica applies nothing more until its rows are handed over, or others are taken in, and reads wait, too. Then waiting requests are
- * checked again, and go on here or at the other slot.
+ * applied, each replica applies nothing more until its rows are handed over, or others are taken in, and reads wait, too (`Slot.mayRead`). Then
+ * the waiting requests are refused as `moved`, also those whose keys stay, and their clients' nodes route them again (node/routing/session-queue.ts).
  */
 import { maxOf } from '../lists.js';
 import type { Raft } from '../raft/raft.js';

@@ -71,7 +71,7 @@ export interface SlotDisks<S> {
   readonly pressure: { refuses(slot: S, group: Group): boolean };
 }
 
-/** The other nodes. */
+/** The other nodes. `slotServices` (node/replicas/open-replica.ts) implements this; `send` ends in node/peers/outbox.ts. */
 export interface SlotPeers<S> {
   send(slot: S, message: Message): void;
   /** Whether the node can't be reached: a group doesn't wait for its members before it sleeps. */

@@ -13,6 +13,7 @@ const PROTECTED = error(
     'the machine itself, set a password, or start the node with --protected-mode false.',
 );
 
+/** Wraps the session of a client from another machine. The caller checks the address and the setting (`open` in node/process.ts). */
 export function admitGuarded(session: RequestHandler, host: SessionHost): RequestHandler {
   let isAdmitted = false;
   return {

@@ -24,4 +24,5 @@ export function debugTools(node: () => Node | undefined, log: Log): NodeView['de
   };
 }
 
+/** The setting `enable-debug-command`: DEBUG is open to no client, to those on this machine, or to all. */
 export type DebugCommand = 'no' | 'local' | 'yes';

@@ -1,5 +1,6 @@
 /**
- * The manager's slot as this node has it (cluster/metadata-slot.ts): for the manager that the node carries, and for whoever asks where it is.
+ * The manager's slot as this node has it (cluster/metadata-slot.ts). It stores the metadata of the manager that the node carries, and finds the
+ * leading manager's address. pm/services/calls.ts forwards calls to that address.
  */
 
 import { managerGroupId } from '../../cluster/manager-table.js';

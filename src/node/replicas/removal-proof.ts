@@ -1,10 +1,11 @@
 /**
- * Proves, from a local replica, that a member is removed from its group for good.
+ * A leader's answer to a replica that asks whether it is removed from its group for good, and so may destroy its data (removals.ts asks).
  *
- * A leader answers `removed` if it has applied an entry of its own term, and its applied configuration lacks the member, is not joint, and is
- * followed in the log by another committed configuration entry. (If there is none, the leader adds one that changes nothing, and answers
- * `removed` the next time.) That is proof for a member whose term is not higher than the leader's, and that its node's newest topology does not
- * desire, because:
+ * The leader answers `removed` if it has applied an entry of its own term, and its applied configuration lacks the member, is not joint, and is
+ * confirmed. To confirm it, the leader logs a configuration entry that changes nothing, and answers `unknown` until that is applied.
+ *
+ * `removed` is proof only if the member's term is not higher than the leader's, and its node's newest topology does not desire it.
+ * These are the reasons:
  * - The configuration that names the member is older. An initial voter is in the first one. Any other member was created by a message from a
  *   leader that had applied the configuration with it; had it acknowledged anything to that leader or a later one, its term would be at least
  *   that leader's. So the answering leader leads in that term or a later one, and has applied all that was committed before it: the configuration

@@ -43,7 +43,7 @@ export interface RemovalAnswer {
 
 export type ReadReplies = readonly Reply[] | undefined;
 
-/** The slots of this node, as local sessions and peers use them. */
+/** The slots of this node, as local sessions and peers use them. `Replicas` (replicas/replicas.ts) implements this. */
 export interface LocalSlots {
   /** Answers a read synchronously if it need not wait; undefined: it must go through `execute`. */
   readNow(

@@ -32,7 +32,10 @@ export interface RouteRequest {
   readonly command?: RoutedCommand;
   /** The request skips its session's hold, because the held requests wait for it: for example one that stands for a rerouted command. */
   readonly skipsHold?: boolean;
-  /** `leader`: the node and term that the request was last sent to; undefined for a read that was answered synchronously. */
+  /**
+   * Takes the outcome. For a command on one slot, `SlotRequests.runOnOne` (clients/slot-requests.ts) turns it into the client's reply.
+   * `leader`: the node and term that the request was last sent to; undefined for a read that was answered synchronously.
+   */
   done(outcome: RouteOutcome, leader?: Leadership): void;
 }
 

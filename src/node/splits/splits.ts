@@ -32,6 +32,7 @@ export interface SplitParts {
 export const LOCKS_MS_MAX = 2000;
 /** Limit on each wait for the log to be applied, during which clients' writes are held. */
 export const HELD_MS_MAX = 1000;
+/** Most keys whose pages one step copies (`bringHome`). */
 const HOMED_AT_ONCE = 16;
 export const WRITE_MS_MAX = 30_000;
 
@@ -85,6 +86,7 @@ async function surveyOf(
   return isWhole ? survey : undefined;
 }
 
+/** Copies the pages of renamed keys to those keys' side of the cut. False if a copy failed, or this node leads no more. */
 async function bringHome(
   env: Env,
   slot: NodeSlot,

@@ -28,7 +28,7 @@ export class NodeChanges {
     private readonly metadata: Pick<NewestMetadata, 'check'>,
   ) {}
 
-  /** Moves the node's replicas to other nodes: to the one that `byWord` names, wherever that can hold a replica. */
+  /** Moves the replicas of node `word` (a name or an id) to node `byWord` wherever that can hold one. PM picks for the rest, or for all if `byWord` is empty. */
   async replace(word: string, byWord: string): Promise<Replacement> {
     await this.metadata.check();
     const node = this.node(word, 'down');
@@ -53,7 +53,7 @@ export class NodeChanges {
 
   /** Removes the node for good. Its tombstone makes PM refuse it should it come back. */
   async remove(word: string): Promise<NodeInfo> {
-    // Right after an election living nodes seem to be down, too.
+    // A newly elected PM takes living nodes for down until they have reported: `check` waits for their reports.
     await this.metadata.check();
     const node = this.node(word, 'down');
     await this.catalog.commit((state) => removalOf(state, node, this.nodeRegistry, this.env.wallMs()));
@@ -62,7 +62,7 @@ export class NodeChanges {
     return node;
   }
 
-  /** Finds a node by its number or name. */
+  /** Finds a node by its id or name. `meant` only chooses among nodes that share the name: the node need not be alive, or down. */
   node(word: string, meant: Meant): NodeInfo {
     return nodeNamed(this.catalog.reached(), word, meant, (nodeId) => this.nodeRegistry.isAlive(nodeId));
   }

@@ -3,6 +3,7 @@
  *
  * A node reports how long its loop worked and how many commands each of its slots ran; a slot's share of the time is its share of the commands.
  * A slot is split only if it had a large share for half a minute, and merged only if it had a small one for minutes (nodes/loads.ts).
+ * This file decides no split: growth.ts decides whether a busy slot is split, and best-cut.ts where.
  */
 import type { Activity, PossibleCut } from '../../cluster/activity.js';
 import { LastingLoads, SlotLoads } from '../nodes/loads.js';

@@ -8,7 +8,7 @@
  *
  * Invariants: `index` grows by one, but for a jump or a step back that replaces the whole state; settled <= committed, in order, and
  * reported once each; an entry that was begun is finished, or the state is dropped.
- * Left out: what follows from an entry (the slot), whether what was applied early is still in the log (the slot asks).
+ * Left to slot.ts: when to apply (a follower acknowledges first), what follows from an entry, and whether what was applied early is still in the log.
  */
 import { invariant } from '../../assert.js';
 import { FEATURE_LEVEL } from '../../cluster/features.js';

@@ -1,13 +1,16 @@
 /**
- * Lets a state's rows lie under other states' ids, so that a split hands rows over, and a merge takes them in, without copying them.
+ * Lets a split or a merge give rows to another slot without copying them.
+ *
+ * A *state* is one replica's data, and the key of each of its rows begins with a state id (docs/key-layout.md). After a split or a merge the rows
+ * keep the id that they were written under, though they belong to a state with another id.
  *
  * This is an Engine on top of another Engine. Callers read and write a state under its own id, in the order of its keys. For a state in
  * *parts*, an extra row lists which interval of keys lies under which id; this layer puts that id into the keys, and skips rows of other
  * states. Records and pages are sorted by position in the table, so a part of them is one range. Expiry and reclaim rows are sorted
  * otherwise: all of them are read under each id, and filtered.
  *
- * Invariants: no row belongs to the parts of two states; a page lies in the part of its home, so a state that is split has no page whose
- * home is on the other side than its key (model/keys.ts, model/page-keys.ts).
+ * Invariants: no row belongs to the parts of two states. A page lies in the part of its *home*, the position of the key that it was made for
+ * (model/page-keys.ts). A renamed key keeps its pages, so they are copied before a split that would part them from it (node/splits/splits.ts).
  */
 import { invariant } from '../../assert.js';
 import { ByteReader, ByteWriter, packed } from '../../bytes.js';
@@ -46,6 +49,7 @@ export interface StatePart extends Interval {
   readonly under: number;
 }
 
+// The u16 after the state id says which kind of row a key names. These kinds follow records and pages; `OWN` rows always lie under the state's own id.
 const EXPIRIES = 0x8000;
 const RECLAIMS = 0x9000;
 const OWN = 0xa000;

@@ -1,4 +1,4 @@
-/** The state machine that a slot runs. The slot itself doesn't know what commands mean. */
+/** The state machine that a slot runs. The slot itself doesn't know what commands mean: commands/state-machine.ts implements this. */
 import type { Step } from './steps.js';
 import type { ReadContext, Txn, View, WriteContext } from './txn.js';
 

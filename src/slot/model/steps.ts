@@ -2,7 +2,10 @@
  * What a slot is asked, and logs, besides clients' commands: the steps of a unit over several slots (docs/units.md), those of a split or a merge
  * (docs/architecture.md), and transactions on the placement manager's metadata.
  *
- * What each of them does to a slot stands in commands/steps.ts, how they are written in step-codec.ts.
+ * A *unit* is a command, script or transaction. Its *home* is the slot whose leader drives it and whose log commits it. Its *effects* are its
+ * encoded changes to one slot's keys. A *mark* names a moment at a leader, so that a later step can ask whether keys have changed since.
+ *
+ * commands/steps.ts runs the steps, and step-codec.ts encodes them.
  */
 import { ByteReader } from '../../bytes.js';
 import type { MetadataTxn } from '../../cluster/metadata-slot.js';
@@ -39,7 +42,7 @@ export type UnitStep =
 export interface LockStep {
   readonly kind: 'lock';
   readonly unit: string;
-  /** Only this unit reads or changes them. */
+  /** Only this unit may read or change these keys. */
   readonly exclusive: readonly Buffer[];
   /** Other requests may read these keys; none may change them. */
   readonly shared: readonly Buffer[];
@@ -93,7 +96,10 @@ export type SlotStep =
   | { readonly kind: 'expectMerge'; readonly groupId: number | undefined }
   /** The slot gives up all its keys to the target group. */
   | { readonly kind: 'leave'; readonly target: MergeTarget }
-  /** The slot grows to this interval, with the keys of a group that has left. `livesBefore`: see state/own-keys.ts. */
+  /**
+   * The slot grows to this interval, with the keys of a group that has left. `livesBefore` is added to log indexes to number the generations of
+   * large keys from now on, so that no number of that group is used again.
+   */
   | {
       readonly kind: 'merge';
       readonly interval: Interval;

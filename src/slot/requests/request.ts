@@ -18,6 +18,7 @@ export type RefusalReason =
   | 'diskFull'
   | 'timeout'
   | 'replyTooLarge'
+  /** A key that the client has watched (WATCH) may have changed, or has expired. */
   | 'touched'
   /** The keys belong to another slot by now. */
   | 'moved';
@@ -48,5 +49,6 @@ export interface SlotRequest<R, G = Group> {
   readonly from?: number | undefined;
   /** Set if the request is traced. */
   readonly followed?: Followed | undefined;
+  /** Takes the outcome, once. For a client of this node it is `QueuedRequest.done` (node/routing/session-queue.ts). */
   done(outcome: Outcome<R>): void;
 }

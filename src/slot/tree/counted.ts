@@ -1,5 +1,7 @@
 /**
- * The common part of both kinds of tree: the root, and access by rank.
+ * What the tree by key (ordered.ts) and the tree by rank (positional.ts) share: the root, and access by rank. Both are counted B+trees (tree.ts).
+ *
+ * An entry's rank is its place in the tree's order, from 0. A range of ranks excludes `to`.
  */
 
 import { invariant } from '../../assert.js';
@@ -25,7 +27,7 @@ export abstract class CountedTree {
     return this.root.count;
   }
 
-  /** Fills an empty tree with these entries, in their order; each is as many strings as the tree is wide, of one character a byte. */
+  /** Fills an empty tree. `texts` holds the entries in order, `width` strings for each; a character stands for one byte. */
   build(texts: readonly string[]): void {
     invariant(this.count === 0, 'a tree is built over another');
     if (texts.length > 0) this.root = splice(this.pages, this.shape, this.root, [], [], listOfTexts(texts));
