@@ -5,7 +5,7 @@
 import { invariant } from '../../assert.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args } from '../../commands/command.js';
-import { gate, type Request } from '../../commands/table.js';
+import { gate, isWrite, type Request } from '../../commands/table.js';
 import { intervalOf, intervalOfGroup } from '../../slot/model/layout.js';
 import { type Interval, isBefore, isSame, overlapOf } from '../../slot/model/position.js';
 import { walkRange } from './range-walk.js';
@@ -87,11 +87,13 @@ function planWithin(table: TableInfo, own: Interval, request: Request): Plan {
   if (plan.kind === 'range') return { ...plan, interval: overlapOf(plan.interval, own) };
   if (plan.kind !== 'parts') return plan;
   const slots = slotsWith(table, own);
-  // A sum would be wrong if a slot also has keys outside the interval.
+  // After a merge a slot also has keys outside the interval, which another part of the command covers. A sum would count them twice, and a
+  // flush would remove them a second time, with what was written in between.
   const isExact = slots.every((slot) =>
     isSame(overlapOf(intervalOf(table, slot), own), intervalOf(table, slot)),
   );
-  if (plan.policy.response === 'agg_sum' && !isExact) return { kind: 'crossSlot' };
+  const isFlush = isWrite(request.row) && request.row.categories.includes('keyspace');
+  if (!isExact && (isFlush || plan.policy.response === 'agg_sum')) return { kind: 'crossSlot' };
   const parts = slots.map((slot) => ({ slot, argv: request.argv, places: [] }));
   return { ...plan, parts };
 }

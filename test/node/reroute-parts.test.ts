@@ -1,0 +1,29 @@
+/** Where a part of a command without keys goes when its slot has been split or merged meanwhile. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { TableInfo } from '../../src/cluster/topology.js';
+import { gate, type Request } from '../../src/commands/table.js';
+import { newRoute } from '../../src/node/routing/reroute.js';
+import type { RoutedCommand } from '../../src/node/routing/route.js';
+import type { Router } from '../../src/node/routing/router.js';
+
+function tableOf(slots: number): TableInfo {
+  const groups = Array.from({ length: slots }, (_, at) => ({ groupId: at + 1, birthNodeIds: [1, 2, 3] }));
+  return { tableId: 1, name: 'default', slots, replicas: 3, mode: 'quorum', groups };
+}
+
+/** The slots of `now` that get the part which was meant for slot 0 of `before`; undefined if the part is refused. */
+function slotsAfter(name: string, before: TableInfo, now: TableInfo): readonly number[] | undefined {
+  const { row, argv } = gate([Buffer.from(name)]) as Request;
+  const node = { keysMoved: () => {}, topology: () => ({ tableById: () => now }) };
+  const command = { table: before, slot: 0, row, argv } as RoutedCommand;
+  const { plan } = newRoute({ node } as unknown as Router, command, false)!;
+  return plan !== 'unit' && plan.kind === 'parts' ? plan.parts.map(({ slot }) => slot) : undefined;
+}
+
+for (const name of ['FLUSHDB', 'FLUSHALL', 'DBSIZE']) {
+  test(`a part of ${name} goes to both halves of its slot, but never to a slot that has another part's keys, too`, () => {
+    assert.deepEqual(slotsAfter(name, tableOf(2), tableOf(4)), [0, 1]);
+    assert.equal(slotsAfter(name, tableOf(2), tableOf(1)), undefined);
+  });
+}
