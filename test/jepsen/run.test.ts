@@ -32,7 +32,8 @@ async function judge(
   const against = nodes.map(({ host, port }) => `${host}:${port}`).join(',');
   const sizes = ['--time', '1', '--operations-min', '100', '--clients', '6'];
   const args = ['--against', against, ...sizes, '--workload', workload, ...more];
-  const options = { ...parseOptions(args, 1), timeMs: 150 };
+  // Only a valid run can pass, and on a busy machine the least number of operations may take longer than a lie takes to show.
+  const options = { ...parseOptions(args, 1), timeMs: fault === 'none' ? 1000 : 150 };
   const run = new Run(options, newWorkload(workload), join(folder, 'run'), () => {});
   const results = await run.judge();
   const failed = results.filter((result) => result.verdict === 'fail').map((result) => result.check);
