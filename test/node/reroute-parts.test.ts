@@ -6,11 +6,9 @@ import { gate, type Request } from '../../src/commands/table.js';
 import { newRoute } from '../../src/node/routing/reroute.js';
 import type { RoutedCommand } from '../../src/node/routing/route.js';
 import type { Router } from '../../src/node/routing/router.js';
+import { table } from './session-world.js';
 
-function tableOf(slots: number): TableInfo {
-  const groups = Array.from({ length: slots }, (_, at) => ({ groupId: at + 1, birthNodeIds: [1, 2, 3] }));
-  return { tableId: 1, name: 'default', slots, replicas: 3, mode: 'quorum', groups };
-}
+const tableOf = (slots: number): TableInfo => table(0, 'default', slots);
 
 /** The slots of `now` that get the part which was meant for slot 0 of `before`; undefined if the part is refused. */
 function slotsAfter(name: string, before: TableInfo, now: TableInfo): readonly number[] | undefined {
