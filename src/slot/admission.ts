@@ -25,6 +25,7 @@ import { LockQueue, type LockQueueListener } from './requests/lock-queue.js';
 import { Reads } from './requests/reads.js';
 import type { RefusalReason, SlotRequest } from './requests/request.js';
 import { Requests, type RequestsListener } from './requests/requests.js';
+import { type Routed, SentBack } from './requests/sent-back.js';
 import type { ServedSlot } from './requests/served-slot.js';
 import { type Lane, type Taken, TakenRead, TakenWrite } from './requests/taken.js';
 import type { OwnKeys } from './state/own-keys.js';
@@ -42,11 +43,13 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
   readonly requests: Requests<R>;
   readonly reads: Reads<R>;
   private readonly trials = new Trials();
+  private readonly sentBack: SentBack;
 
   constructor(
     private readonly slot: ServedSlot<R>,
     private readonly channels: BlockedChannels,
   ) {
+    this.sentBack = new SentBack(slot.env);
     this.lockQueue = new LockQueue(slot, this);
     this.requests = new Requests(slot, this);
     this.reads = new Reads(slot, this.requests, this.lockQueue);
@@ -55,6 +58,8 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
   /** Step 1. `expectedTerm` 0 accepts any term. */
   execute(request: SlotRequest<R>, expectedTerm: number): void {
     const why = this.reasonToRefuse(request, expectedTerm);
+    if (why === 'moved' && !isHere(this.slot.state.own, this.slot.machine, request))
+      this.sentBack.add(request.session);
     if (why !== undefined) return request.done({ kind: 'refused', why });
     if (request.kind === 'write') {
       if (this.isAnsweredByTrial(request)) return;
@@ -138,6 +143,9 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
 
   /** Refuses all requests that are in no entry. */
   refuseOpen(why: RefusalReason): void {
+    if (why === 'moved')
+      for (const session of [...this.lockQueue.waitingSessions(), ...this.requests.lanes.busySessions()])
+        this.sentBack.add(session);
     this.lockQueue.refuseAll(why);
     this.requests.refuseOpen(why);
   }
@@ -179,10 +187,16 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
     const isFollowersRead = request.here && request.kind === 'read' && role === 'follower';
     const serves = role === 'leader' || (isFollowersRead && slot.raft.status.leader !== NOBODY);
     if (slot.isClosed || !serves || (expectedTerm !== 0 && expectedTerm !== term)) return 'notLeader';
-    if (!isHere(slot.state.own, slot.machine, request) && !slot.reshaping.holdsMisdirected()) return 'moved';
+    if (this.hasMoved(request) && !slot.reshaping.holdsMisdirected()) return 'moved';
     const isFull = this.requests.outstanding + lockQueue.size >= slot.settings.outstandingRequestsMax;
     // The step that releases a unit's locks is admitted beyond the bound: all requests that fill the slot may be waiting for those keys.
     return isFull && !lockQueue.freesKeys(request.group) ? 'busy' : undefined;
+  }
+
+  /** Whether the request must be routed again: its keys have left, or it must stay behind one whose keys have. */
+  private hasMoved(request: Routed): boolean {
+    const { state, machine } = this.slot;
+    return !isHere(state.own, machine, request) || this.sentBack.follows(state.own, request);
   }
 
   /** Tries a write as a read (trials.ts). True when it changes nothing, and has its answer. */
@@ -218,7 +232,7 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
     const { slot } = this;
     const isOtherTerm = expectedTerm !== 0 && expectedTerm !== slot.raft.term;
     if (slot.isClosed || !slot.isLeader || isOtherTerm || this.requests.lanes.hasOf(session)) return false;
-    if (!isHere(slot.state.own, slot.machine, { group, meant })) return false;
+    if (this.hasMoved({ session, group, meant })) return false;
     const isFree = this.mayMeetLocks(group) ? this.lockQueue.isFree(session, group) : slot.isLeaderUpToDate;
     if (!isFree) return false;
     if (reader !== undefined) this.track(reader, group);

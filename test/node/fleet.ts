@@ -90,7 +90,12 @@ export class Fleet {
       this.env,
       {
         nodeId: SELF,
-        topology: () => ({ layout: this.layout, isGone: () => false, tableById: () => this.table }),
+        topology: () => ({
+          layout: this.layout,
+          isGone: () => false,
+          meantBy: () => undefined,
+          tableById: () => this.table,
+        }),
         keysMoved: () => {},
       },
       slots,

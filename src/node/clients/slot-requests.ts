@@ -7,8 +7,7 @@ import type { Args, CommandRow } from '../../commands/command.js';
 import { isRead, isWrite, type Request } from '../../commands/table.js';
 import { error, type Reply } from '../../resp/reply.js';
 import type { CommandGroup } from '../../slot/model/group.js';
-import { intervalOf, isByRange } from '../../slot/model/layout.js';
-import type { Interval } from '../../slot/model/position.js';
+import { isByRange, meantBy } from '../../slot/model/layout.js';
 import { CROSS_SLOT, replyTo } from '../routing/answers.js';
 import { walkRange } from '../routing/range-walk.js';
 import { type CommandSender, MOVED, type RouteOutcome } from '../routing/route.js';
@@ -68,20 +67,21 @@ export class SlotRequests implements CommandSender {
    * unit. The client's next request is held until a call has shown which way the script takes; an error such as NOSCRIPT doesn't show that.
    */
   runScript(table: TableInfo, asked: Request, answer: OnReply): 'go' | 'hold' {
-    if (table.slots === 1 || !this.maySpread || isWholeTable(asked)) {
+    if (!this.maySpread || isWholeTable(asked)) {
       this.host.scripts.run(asked, table, (one, done) => void this.run(table, one, done), answer);
       return 'go';
     }
     const { roads } = this.host.scripts;
-    const name = asked.argv[1]!.toString('latin1');
-    const road = roads.get(name);
+    // A table that has always been one slot needs no note of the way: there a script meets other slots only at the moment of the first split.
+    const name = isUndivided(table) ? undefined : nameOfRoad(table, asked);
+    const road = name === undefined ? 'narrow' : roads.get(name);
     let askedBy = 0;
     const onSlots = (request: Request, done: OnReply): void => {
       if (road === 'wide') return this.runOverSlots(table, request, done);
       this.run(table, request, (reply) => {
         const isForeign = reply.kind === 'error' && reply.why === 'foreignKeys';
-        if (isForeign) roads.set(name, 'wide');
-        else if (reply.kind !== 'error') roads.set(name, 'narrow');
+        if (name !== undefined && (isForeign || reply.kind !== 'error'))
+          roads.set(name, isForeign ? 'wide' : 'narrow');
         if (!isForeign) return done(reply);
         if (road !== 'narrow') return this.runOverSlots(table, request, done);
         // Later requests of the client have been sent, so a second run would be out of order.
@@ -98,7 +98,7 @@ export class SlotRequests implements CommandSender {
   placeOf(table: TableInfo, request: Request): number | typeof SEVERAL | Reply {
     const plan = this.planIn(table, request);
     if ('redirect' in plan) return plan.redirect;
-    const mayBeWide = request.row.group === 'scripting' && table.slots > 1 && !isWholeTable(request);
+    const mayBeWide = request.row.group === 'scripting' && !isUndivided(table) && !isWholeTable(request);
     if (this.maySpread && mayBeWide) return SEVERAL;
     if (plan.kind === 'one') return table.groups[plan.slot]!.groupId;
     if (this.maySpread && (request.keys.length > 1 || this.readsWholeSlots(request, plan))) return SEVERAL;
@@ -272,9 +272,14 @@ export class SlotRequests implements CommandSender {
   }
 }
 
-/** The keys that a slot of a split table has, as far as this node knows; undefined: the table was never split. */
-function meantBy(table: TableInfo, slot: number): Interval | undefined {
-  return table.starts && intervalOf(table, slot);
+/** Whether the table was made with one slot and was never split. A slot that got all keys by merges doesn't let a script see them as a whole. */
+function isUndivided({ slots, starts }: TableInfo): boolean {
+  return slots === 1 && starts === undefined;
+}
+
+/** A script that needs a unit over several slots rarely needs one in a single slot, so the two cases are noted apart. */
+function nameOfRoad({ slots }: TableInfo, { argv }: Request): string {
+  return `${slots === 1 ? 1 : 'n'}${argv[1]!.toString('latin1')}`;
 }
 
 /** Whether this is a SCRIPT or FUNCTION command that goes to all slots of the table. */

@@ -2,7 +2,6 @@
  * Where a command goes after a slot has refused it because a split or merge had moved some or all of its keys. When it goes there is decided by
  * its session's queue (session-queue.ts).
  */
-import { invariant } from '../../assert.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args } from '../../commands/command.js';
 import { gate, isWrite, type Request } from '../../commands/table.js';
@@ -12,7 +11,7 @@ import { walkRange } from './range-walk.js';
 import { MOVED, type RoutedCommand, type RouteOutcome } from './route.js';
 import type { Router } from './router.js';
 import { replyWithin, scanReply, scanWithin, slotOfCursor, slotsWith } from './scan-road.js';
-import { merge, type Plan, planOf } from './scatter.js';
+import { gather, merge, type Plan, planOf } from './scatter.js';
 
 type Done = (outcome: RouteOutcome) => void;
 
@@ -62,20 +61,12 @@ export function sendAlong({ env, settings }: Router, { command, table, plan }: N
     }
     case 'range':
       return walkRange(table, plan.interval, argv, { ask, done });
-    case 'parts': {
-      const outcomes: RouteOutcome[] = new Array(plan.parts.length);
-      let left = plan.parts.length;
-      return plan.parts.forEach((part, at) => {
-        ask(part.slot, part.argv, (outcome) => {
-          invariant(outcomes[at] === undefined, 'a part of a rerouted command was answered twice', {
-            at,
-            left,
-          });
-          outcomes[at] = outcome;
-          if (--left === 0) done(merge(row, plan, outcomes, env.random));
-        });
-      });
-    }
+    case 'parts':
+      return gather(
+        plan.parts,
+        (part, _at, ended) => ask(part.slot, part.argv, ended),
+        (outcomes) => done(merge(row, plan, outcomes, env.random)),
+      );
     case 'crossSlot':
       return done(MOVED);
   }

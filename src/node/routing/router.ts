@@ -11,7 +11,7 @@ import type { Leaders } from './leaders.js';
 /** The node whose clients' commands are routed. */
 export interface RoutingNode {
   readonly nodeId: number;
-  topology(): Pick<TopologyView, 'layout' | 'isGone' | 'tableById'>;
+  topology(): Pick<TopologyView, 'layout' | 'isGone' | 'tableById' | 'meantBy'>;
   /** Reports that a group refused a request because its keys have moved. `known`: the table as it was when the request was routed. */
   keysMoved(groupId: number, known: TableInfo): void;
 }

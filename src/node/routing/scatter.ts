@@ -122,20 +122,34 @@ export function runParts(
   /** Restarts the whole read after a part was refused as `moved`. False: it was not restarted, and the refusal is the answer. */
   restart: () => boolean,
 ): void {
-  const outcomes: RouteOutcome[] = new Array(plan.parts.length);
-  let left = plan.parts.length;
-  if (left === 0) return answer(replyTo(merge(row, plan, [], random)));
-  plan.parts.forEach((part, at) => {
-    const ended = (outcome: RouteOutcome): void => {
-      invariant(outcomes[at] === undefined, 'a part of a command was answered twice', { at, left });
-      outcomes[at] = outcome;
-      if (--left > 0) return;
+  gather(
+    plan.parts,
+    ({ argv }, at, ended) => {
+      if (row.way === 'names') walkKeys(argv[1]!, isByRange(at), (page, done) => ask(at, page, done), ended);
+      else ask(at, argv, ended);
+    },
+    (outcomes) => {
       const isMoved = isRead(row) && outcomes.some((one) => one.kind === 'refused' && one.why === 'moved');
       if (!isMoved || !restart()) answer(replyTo(merge(row, plan, outcomes, random)));
-    };
-    if (row.way === 'names')
-      walkKeys(part.argv[1]!, isByRange(at), (argv, done) => ask(at, argv, done), ended);
-    else ask(at, part.argv, ended);
+    },
+  );
+}
+
+/** Starts all parts, and calls `done` with their outcomes, in the order of `parts`, when the last has ended. */
+export function gather(
+  parts: readonly SlotPart[],
+  start: (part: SlotPart, at: number, ended: (outcome: RouteOutcome) => void) => void,
+  done: (outcomes: readonly RouteOutcome[]) => void,
+): void {
+  const outcomes: RouteOutcome[] = new Array(parts.length);
+  let left = parts.length;
+  if (left === 0) return done(outcomes);
+  parts.forEach((part, at) => {
+    start(part, at, (outcome) => {
+      invariant(outcomes[at] === undefined, 'a part of a command was answered twice', { at, left });
+      outcomes[at] = outcome;
+      if (--left === 0) done(outcomes);
+    });
   });
 }
 

@@ -130,12 +130,15 @@ export class SessionQueue {
     this.name = nameOfReader(this.reader, this.name);
   }
 
+  /** A lone command that doesn't say which keys it is meant for is meant for those that the group has in this node's topology. */
   execute(groupId: number, request: RouteRequest): void {
-    const { kind, waits, group, meant } = request;
+    const { kind, waits, group } = request;
+    const meant =
+      request.meant ?? (group.kind === 'lone' ? this.router.node.topology().meantBy(groupId) : undefined);
     const mayBeNow = kind === 'read' && waits === undefined && group.kind !== 'unit';
     const replies = mayBeNow ? this.readNow(groupId, group, meant) : undefined;
     if (replies !== undefined) request.done({ kind: 'done', replies });
-    else this.add(groupId, request);
+    else this.add(groupId, meant === request.meant ? request : { ...request, meant });
   }
 
   /** Answers a read synchronously; undefined unless this node leads the slot, the session's lane to it is idle, and the read need not wait. */

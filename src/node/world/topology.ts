@@ -26,7 +26,7 @@ import type { MemberId } from '../../raft/message.js';
 import { managerAddress } from '../../rpc/manager-addresses.js';
 import { memberOf, type ReplicaDescriptor } from '../../slot/model/descriptor.js';
 import { hash32, keyOf } from '../../slot/model/keys.js';
-import { intervalOf, newestGroupIdOf } from '../../slot/model/layout.js';
+import { intervalOf, meantBy, newestGroupIdOf } from '../../slot/model/layout.js';
 import { type Interval, isByName } from '../../slot/model/position.js';
 import { GroupIndex, type GroupPlace } from './group-index.js';
 import { desiredOf } from './members.js';
@@ -132,6 +132,12 @@ export class TopologyView {
   intervalOf(groupId: number): Interval | undefined {
     const place = this.place(groupId);
     return place === undefined || place.table.slots === 1 ? undefined : intervalOf(place.table, place.slot);
+  }
+
+  /** The interval that a request to the group is meant for; undefined if its table was never split or merged. */
+  meantBy(groupId: number): Interval | undefined {
+    const place = this.place(groupId);
+    return place && meantBy(place.table, place.slot);
   }
 
   /** It was merged into another, or its table was dropped. False also where this topology may be too old to know of it. */

@@ -117,6 +117,11 @@ export function intervalOf(table: Slots, slot: number): Interval {
   return { from: first, to: last + 1 };
 }
 
+/** The interval that a request to the slot says it is meant for; undefined if the table was never split or merged. */
+export function meantBy(table: Slots, slot: number): Interval | undefined {
+  return table.starts && intervalOf(table, slot);
+}
+
 /** The interval of a group's slot; undefined if the table has no such group. */
 export function intervalOfGroup(table: Slots, groupId: number): Interval | undefined {
   const slot = slotOfGroup(table, groupId);

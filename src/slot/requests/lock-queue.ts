@@ -194,6 +194,10 @@ export class LockQueue<R> {
     return unit !== undefined && this.locks.hasUnit(unit) && !this.locks.ending.has(unit) ? unit : undefined;
   }
 
+  waitingSessions(): readonly string[] {
+    return [...this.waiting, ...this.unchecked].map(({ taken }) => taken.request.session);
+  }
+
   close(): void {
     this.isClosed = true;
   }

@@ -184,6 +184,10 @@ export class Lanes<R> {
     return this.lanes.get(session)?.isIdle === false;
   }
 
+  busySessions(): readonly string[] {
+    return [...this.lanes.keys()].filter((session) => this.hasOf(session));
+  }
+
   /** The unanswered reads of all lanes. */
   openReads(): TakenRead<R>[] {
     const reads = [...this.lanes.values()].flatMap((lane) => lane.openReads());

@@ -1,0 +1,44 @@
+/**
+ * The sessions whose commands a slot has just refused as `moved`. More of such a session's pipeline may be on its way, routed by the same old
+ * topology. If the slot ran those commands whose keys have stayed, they would pass the refused ones, which then could not be sent again.
+ */
+import type { Env, Timer } from '../../env.js';
+import { isSame } from '../model/position.js';
+import type { OwnKeys } from '../state/own-keys.js';
+import type { SlotRequest } from './request.js';
+
+/**
+ * How long a session is remembered. The rest of a pipeline comes well within this time. There is a limit because a node that can't learn the
+ * new topology should still reach the keys that stayed. The node itself refuses what was passed after all (node/routing/overtaken.ts).
+ */
+const REMEMBER_MS = 2000;
+
+export type Routed = Pick<SlotRequest<unknown>, 'session' | 'group' | 'meant'>;
+
+export class SentBack {
+  private readonly untilMs = new Map<string, number>();
+  private timer: Timer | undefined;
+
+  constructor(private readonly env: Pick<Env, 'after' | 'monotonicMs'>) {}
+
+  add(session: string): void {
+    this.untilMs.set(session, this.env.monotonicMs() + REMEMBER_MS);
+    this.forgetLater();
+  }
+
+  /** Whether the request must be refused too, wherever its keys are. */
+  follows(own: OwnKeys, { session, group, meant }: Routed): boolean {
+    if (this.untilMs.size === 0 || group.kind !== 'lone') return false;
+    const isRoutedRight = meant === undefined ? own.interval === undefined : isSame(meant, own.all);
+    return !isRoutedRight && (this.untilMs.get(session) ?? 0) > this.env.monotonicMs();
+  }
+
+  private forgetLater(): void {
+    this.timer ??= this.env.after(REMEMBER_MS, () => {
+      this.timer = undefined;
+      const nowMs = this.env.monotonicMs();
+      for (const [session, untilMs] of this.untilMs) if (untilMs <= nowMs) this.untilMs.delete(session);
+      if (this.untilMs.size > 0) this.forgetLater();
+    });
+  }
+}
