@@ -47,7 +47,14 @@ process.exit(failed ? 1 : 0);
 function run(names: readonly string[], concurrency: number): void {
   if (names.length === 0) return;
   const paths = names.map((name) => join(here, name));
-  const args = ['--test', '--test-reporter=spec', `--test-concurrency=${concurrency}`, ...paths];
+  // With V8's default the simulator and the models spend much of their time collecting young objects.
+  const args = [
+    '--max-semi-space-size=64',
+    '--test',
+    '--test-reporter=spec',
+    `--test-concurrency=${concurrency}`,
+    ...paths,
+  ];
   const { status } = spawnSync(process.execPath, args, { stdio: 'inherit' });
   if (status !== 0) failed = true;
 }

@@ -25,7 +25,7 @@ import { LockQueue, type LockQueueListener } from './requests/lock-queue.js';
 import { Reads } from './requests/reads.js';
 import type { RefusalReason, SlotRequest } from './requests/request.js';
 import { Requests, type RequestsListener } from './requests/requests.js';
-import { type Routed, SentBack } from './requests/sent-back.js';
+import { SentBack } from './requests/sent-back.js';
 import type { ServedSlot } from './requests/served-slot.js';
 import { type Lane, type Taken, TakenRead, TakenWrite } from './requests/taken.js';
 import type { OwnKeys } from './state/own-keys.js';
@@ -58,8 +58,6 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
   /** Step 1. `expectedTerm` 0 accepts any term. */
   execute(request: SlotRequest<R>, expectedTerm: number): void {
     const why = this.reasonToRefuse(request, expectedTerm);
-    if (why === 'moved' && !isHere(this.slot.state.own, this.slot.machine, request))
-      this.sentBack.add(request.session);
     if (why !== undefined) return request.done({ kind: 'refused', why });
     if (request.kind === 'write') {
       if (this.isAnsweredByTrial(request)) return;
@@ -187,16 +185,19 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
     const isFollowersRead = request.here && request.kind === 'read' && role === 'follower';
     const serves = role === 'leader' || (isFollowersRead && slot.raft.status.leader !== NOBODY);
     if (slot.isClosed || !serves || (expectedTerm !== 0 && expectedTerm !== term)) return 'notLeader';
-    if (this.hasMoved(request) && !slot.reshaping.holdsMisdirected()) return 'moved';
+    if (this.hasMoved(request)) return 'moved';
     const isFull = this.requests.outstanding + lockQueue.size >= slot.settings.outstandingRequestsMax;
     // The step that releases a unit's locks is admitted beyond the bound: all requests that fill the slot may be waiting for those keys.
     return isFull && !lockQueue.freesKeys(request.group) ? 'busy' : undefined;
   }
 
-  /** Whether the request must be routed again: its keys have left, or it must stay behind one whose keys have. */
-  private hasMoved(request: Routed): boolean {
-    const { state, machine } = this.slot;
-    return !isHere(state.own, machine, request) || this.sentBack.follows(state.own, request);
+  /** Whether the request must be routed again: its keys have left, or it must stay behind a request whose keys have. */
+  private hasMoved(request: SlotRequest<R>): boolean {
+    const { state, machine, reshaping } = this.slot;
+    if (isHere(state.own, machine, request)) return this.sentBack.follows(state.own, request);
+    if (reshaping.holdsMisdirected()) return false;
+    this.sentBack.add(request.session);
+    return true;
   }
 
   /** Tries a write as a read (trials.ts). True when it changes nothing, and has its answer. */
@@ -232,7 +233,9 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
     const { slot } = this;
     const isOtherTerm = expectedTerm !== 0 && expectedTerm !== slot.raft.term;
     if (slot.isClosed || !slot.isLeader || isOtherTerm || this.requests.lanes.hasOf(session)) return false;
-    if (this.hasMoved({ session, group, meant })) return false;
+    const routed = { session, group, meant };
+    if (!isHere(slot.state.own, slot.machine, routed) || this.sentBack.follows(slot.state.own, routed))
+      return false;
     const isFree = this.mayMeetLocks(group) ? this.lockQueue.isFree(session, group) : slot.isLeaderUpToDate;
     if (!isFree) return false;
     if (reader !== undefined) this.track(reader, group);

@@ -94,7 +94,7 @@ export class Fleet {
           layout: this.layout,
           isGone: () => false,
           meantBy: () => undefined,
-          tableById: () => this.table,
+          tableById: (tableId) => this.tableById(tableId),
         }),
         keysMoved: () => {},
       },
@@ -119,6 +119,7 @@ export class Fleet {
   reroutes = false;
   /** Another one: keys may have other slots now. */
   layout = 0;
+  tableById = (_tableId: number): TableInfo | undefined => this.table;
   /** The table by which commands are rerouted. */
   table: TableInfo = {
     ...{ tableId: 0, name: 'default', slots: 1, replicas: 3, mode: 'quorum' },

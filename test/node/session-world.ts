@@ -97,6 +97,7 @@ export class SessionWorld {
     const { fleet, access } = this;
     Object.defineProperty(this.view, 'nodeId', { value: SELF });
     fleet.onLocal = (call) => this.serve(call);
+    fleet.tableById = (tableId) => this.topology.tableById(tableId);
     this.host = {
       router: fleet.router,
       leaders: fleet.leaders,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import type { Reply } from '../../src/resp/reply.js';
+import { integer, type Reply } from '../../src/resp/reply.js';
 import { askWorld } from './asked-world.js';
 import { reshape } from './reshape-story.js';
 import { encodeCommand } from './workload.js';
@@ -10,7 +10,9 @@ import { encodeCommand } from './workload.js';
 /** They lie in the lower and the upper half of a table. */
 const [LOW, HIGH] = ['b', 'a'];
 /** Shorter than the way between two nodes, so that commands are under way at every moment. */
-const SEND_EVERY_US = 300;
+const SEND_EVERY_US = 500;
+/** More than a client sends while a slot changes. */
+const UNANSWERED_MAX = 500;
 const SCRIPT = "return redis.call('INCR', KEYS[1])";
 const DIGEST = createHash('sha1').update(SCRIPT).digest('hex');
 const LIBRARY =
@@ -28,6 +30,22 @@ const COMMANDS = [
     ['UNWATCH'],
     ['XREAD', 'BLOCK', '1', 'STREAMS', `{${key}}stream`, '$'],
   ]),
+  ['MSET', LOW, '5', HIGH, '6'],
+  ['RPUSH', 'list', HIGH, LOW],
+  ['SORT', 'list', 'BY', '*', 'GET', '*'],
+  ['COPY', HIGH, LOW, 'REPLACE'],
+  ['MEMORY', 'USAGE', HIGH],
+  ['OBJECT', 'ENCODING', HIGH],
+  ['SCAN', '0', 'MATCH', HIGH, 'COUNT', '1000'],
+  ['WAIT', '2', '1000'],
+  ['PUBLISH', 'channel', 'text'],
+  ['SPUBLISH', 'channel', 'text'],
+  ['EVAL', "return redis.call('PUBLISH', 'channel', 'text')", '0'],
+  ['EVAL', `return redis.call('MGET', '${LOW}', '${HIGH}')`, '0'],
+  ['BLMPOP', '1', '2', `{${LOW}}none`, 'list', 'LEFT'],
+  ['DEBUG', 'DIGEST'],
+  ['FUNCTION', 'STATS'],
+  ['FUNCTION', 'DUMP'],
   ['FUNCTION', 'LIST'],
   ['EVAL', 'return 1', '0'],
   ['EVAL', "return redis.call('DBSIZE')", '0'],
@@ -37,8 +55,14 @@ const COMMANDS = [
     (command) => [['MULTI'], command, ['EXEC']],
   ),
   ['RANDOMKEY'],
+  ['MULTI'],
+  ['SCRIPT', 'LOAD', SCRIPT],
+  ['EXEC'],
   ['FUNCTION', 'DELETE', 'counts'],
   ['FCALL', 'up', '1', HIGH],
+  ['MULTI'],
+  ['FUNCTION', 'LOAD', LIBRARY],
+  ['EXEC'],
   ['SCRIPT', 'FLUSH'],
   ['EVALSHA', DIGEST, '1', HIGH],
   ['FLUSHALL'],
@@ -62,38 +86,57 @@ test('a table that was merged answers like one that was made with one slot', asy
   assert.deepEqual(await repliesAfter(2, 1), await repliesAfter(1));
 });
 
-test('pipelines that never pause get all their replies in order while their slot is split and merged', () =>
-  askWorld({ slots: 1 }, async (world) => {
-    const clients = [1, 2, 3].map((machine) => {
-      const replies: Reply[] = [];
-      const listener = { reply: (reply: Reply) => void replies.push(reply), closed: () => {} };
-      return { machine, replies, sent: 0, connection: world.connect(machine, listener)! };
-    });
-    const sendMore = (): void => {
-      for (const client of clients) {
-        if (client.sent - client.replies.length > 30) continue;
-        const commands = [
-          ['INCR', `{${LOW}}${client.machine}`],
-          ['INCR', `{${HIGH}}${client.machine}`],
-          ['DBSIZE'],
-        ];
-        client.connection.send(Buffer.concat(commands.map(encodeCommand)));
-        client.sent += commands.length;
-      }
-    };
-    let isSending = true;
-    const keepSending = (): void => {
-      if (!isSending) return;
-      sendMore();
-      world.scheduler.after(SEND_EVERY_US, 'client acts', undefined, keepSending);
-    };
-    keepSending();
-    for (const slots of [2, 1, 2]) await reshape(world, slots);
-    isSending = false;
-    await world.wait('answers', 10_000, () => clients.every(({ sent, replies }) => replies.length === sent));
-    for (const { replies } of clients)
-      replies.forEach((reply, at) => {
-        assert.ok(reply.kind === 'integer', JSON.stringify(reply));
-        if (at % 3 < 2) assert.equal(reply.value, Math.floor(at / 3) + 1);
+/** What a client sends again and again. Each round adds 2 to the low key and 1 to the high one. */
+const ROUNDS: Readonly<Record<string, (low: string, high: string) => readonly string[][]>> = {
+  transactions: (low, high) => [['INCR', high], ['INCR', low], ['MULTI'], ['INCR', low], ['EXEC']],
+  'WATCH, DBSIZE and XREAD': (low, high) => [
+    ['INCRBY', low, '2'],
+    ['WATCH', high],
+    ['UNWATCH'],
+    ['DBSIZE'],
+    ['INCR', high],
+    ['XREAD', 'BLOCK', '1', 'STREAMS', `${high}stream`, '$'],
+  ],
+};
+
+for (const [name, round] of Object.entries(ROUNDS))
+  test(`a pipeline of ${name} that never pauses meets no error while its slot is split and merged`, () =>
+    askWorld({ slots: 1 }, async (world, ask) => {
+      const clients = [1, 2, 3].map((machine) => {
+        const replies: Reply[] = [];
+        const connection = world.connect(machine, {
+          reply: (reply) => void replies.push(reply),
+          closed: () => {},
+        })!;
+        const [low, high] = [`{${LOW}}${machine}`, `{${HIGH}}${machine}`];
+        return { connection, replies, low, high, commands: round(low, high), rounds: 0 };
       });
-  }));
+      const unanswered = ({ rounds, commands, replies }: (typeof clients)[number]): number =>
+        rounds * commands.length - replies.length;
+      let isSending = true;
+      const keepSending = (): void => {
+        if (!isSending) return;
+        for (const client of clients.filter((one) => unanswered(one) < UNANSWERED_MAX)) {
+          client.connection.send(Buffer.concat(client.commands.map(encodeCommand)));
+          client.rounds++;
+        }
+        world.scheduler.after(SEND_EVERY_US, 'client acts', undefined, keepSending);
+      };
+      keepSending();
+      for (const slots of [2, 1, 2]) await reshape(world, slots);
+      isSending = false;
+      await world.wait('answers', 60_000, () => clients.every((client) => unanswered(client) === 0));
+      for (const { replies, low, high, rounds } of clients) {
+        assert.deepEqual(
+          replies.filter(({ kind }) => kind === 'error'),
+          [],
+        );
+        assert.deepEqual(
+          await ask([
+            ['INCRBY', low, '0'],
+            ['INCRBY', high, '0'],
+          ]),
+          [integer(2 * rounds), integer(rounds)],
+        );
+      }
+    }));

@@ -17,8 +17,10 @@ import { saysOfItself } from '../../commands/scripts/script.js';
 import { gate, isWrite, type Request } from '../../commands/table.js';
 import { array, type ErrorKind, integer, type Reply } from '../../resp/reply.js';
 import { replyTo } from '../routing/answers.js';
+import { askSlots } from '../routing/ask-slots.js';
 import type { SessionQueue } from '../routing/session-queue.js';
 
+type Groups = TableInfo['groups'];
 type OnReply = (reply: Reply) => void;
 /** Runs a request on the slots of its table. */
 export type OnSlots = (request: Request, answer: OnReply) => void;
@@ -80,7 +82,8 @@ export class SharedScripts {
   }
 
   /** Rewrites a script call: EVALSHA gets the text if slots may lack the script, and a `no-writes` script becomes a read-only call. */
-  complete(request: Request, { tableId, groups }: TableInfo): Request {
+  complete(request: Request, table: TableInfo): Request {
+    const { tableId } = table;
     const { row, argv } = request;
     const [, script, ...rest] = argv as [Buffer, Buffer, ...Buffer[]];
     const use = row.scripts;
@@ -96,7 +99,7 @@ export class SharedScripts {
     const text = this.texts.get(digest);
     const name = `${tableId} ${digest}`;
     if (text === undefined || this.loaded.has(name)) return request;
-    void this.load(name, text, groups);
+    void this.load(name, text, table);
     return called(use.textName, text, rest) ?? request;
   }
 
@@ -189,7 +192,7 @@ export class SharedScripts {
   }
 
   /** Loads a script into all slots of a table. Until that succeeds, calls carry the text. */
-  private async load(name: string, text: Buffer, groups: TableInfo['groups']): Promise<void> {
+  private async load(name: string, text: Buffer, table: TableInfo): Promise<void> {
     if (this.tried.has(name)) return;
     if (this.tried.size >= NAMES_MAX) {
       this.tried.clear();
@@ -197,7 +200,7 @@ export class SharedScripts {
     }
     this.tried.add(name);
     const argv = [Buffer.from('SCRIPT'), Buffer.from('LOAD'), text];
-    const replies = await Promise.all(groups.map(({ groupId }) => this.ask(groupId, argv)));
+    const replies = await this.ask(table, argv, (groups) => groups);
     if (replies.every((reply) => reply.kind === 'bulk')) this.loaded.add(name);
   }
 
@@ -212,16 +215,16 @@ export class SharedScripts {
    * Copies the first slot's libraries to the others. False if that failed, or if this node had copied the same ones before; with `isChanged` it
    * copies them even then.
    */
-  private async copyLibraries({ tableId, groups }: TableInfo, isChanged: boolean): Promise<boolean> {
-    const [home, ...others] = groups.map(({ groupId }) => groupId);
+  private async copyLibraries(table: TableInfo, isChanged: boolean): Promise<boolean> {
+    const { tableId } = table;
     const dump = ['FUNCTION', 'DUMP'].map((word) => Buffer.from(word));
     let before = isChanged ? undefined : this.copied.get(tableId);
     for (let copies = 0; copies < COPIES_MAX; copies++) {
-      const reply = await this.ask(home!, dump);
-      if (reply.kind !== 'bulk') return false;
+      const [reply] = await this.ask(table, dump, (groups) => groups.slice(0, 1));
+      if (reply?.kind !== 'bulk') return false;
       if (before?.equals(reply.bytes)) return copies > 0;
       const argv = [Buffer.from('FUNCTION'), Buffer.from('RESTORE'), reply.bytes, Buffer.from('FLUSH')];
-      const replies = await Promise.all(others.map((groupId) => this.ask(groupId, argv)));
+      const replies = await this.ask(table, argv, (groups) => groups.slice(1));
       if (replies.some(({ kind }) => kind === 'error')) return false;
       before = reply.bytes;
       this.copied.set(tableId, before);
@@ -229,15 +232,19 @@ export class SharedScripts {
     return false;
   }
 
-  private ask(groupId: number, argv: Args): Promise<Reply> {
+  /** Sends the command to the groups that `choose` takes of the table's. */
+  private async ask(
+    table: TableInfo,
+    argv: Args,
+    choose: (groups: Groups) => Groups,
+  ): Promise<readonly Reply[]> {
     this.queue ??= this.open();
-    const { queue } = this;
     const request = gate(argv);
     const kind = request.kind === 'request' && isWrite(request.row) ? 'write' : 'read';
-    const group = { kind: 'lone', commands: [argv] } as const;
-    return new Promise((resolve) => {
-      queue.execute(groupId, { kind, here: false, group, done: (outcome) => resolve(replyTo(outcome)) });
-    });
+    const answers = await askSlots(this.queue, table, kind, ({ groups }) =>
+      choose(groups).map(({ groupId }) => ({ groupId, argv })),
+    );
+    return answers.map(({ outcome }) => replyTo(outcome));
   }
 }
 

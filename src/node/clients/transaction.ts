@@ -13,8 +13,9 @@ import { isLocal, isWrite, type Request } from '../../commands/table.js';
 import { grouped } from '../../grouped.js';
 import { array, error, NULL_ARRAY, OK, type Reply, simple } from '../../resp/reply.js';
 import type { CommandGroup } from '../../slot/model/group.js';
-import { groupOfKey } from '../../slot/model/layout.js';
+import { groupOfKey, meantByGroup } from '../../slot/model/layout.js';
 import { CROSS_SLOT, replyTo } from '../routing/answers.js';
+import { askSlots } from '../routing/ask-slots.js';
 import { MOVED, type RouteOutcome } from '../routing/route.js';
 import { type ScriptUserOf, sendUnit, type UnitCommand, type UnitHost } from '../routing/send-unit.js';
 import type { SessionQueue } from '../routing/session-queue.js';
@@ -136,23 +137,20 @@ export class Transaction {
   }
 
   /** WATCH: gets a token from each slot that has some of the keys. */
-  async watchKeys(
-    { row, argv, keys }: Request,
-    table: TableInfo,
-    queue: Pick<SessionQueue, 'execute'>,
-  ): Promise<Reply> {
+  async watchKeys({ row, argv, keys }: Request, table: TableInfo, queue: SessionQueue): Promise<Reply> {
     if (this.isOpen) return error('ERR WATCH inside MULTI is not allowed');
-    const asked = [...grouped(keys, (key) => groupOfKey(table, key))].map(
-      async ([groupId, own]): Promise<Reply | undefined> => {
-        const group = { kind: 'lone', commands: [[argv[0]!, ...own]] } as const;
-        const outcome = await sendToSlot(queue, groupId, 'read', group);
-        const reply = replyTo(outcome);
-        if (reply.kind !== 'bulk') return reply;
-        this.watched.push({ groupId, token: reply.bytes.toString('latin1'), keys: own });
-        return undefined;
-      },
+    const answers = await askSlots(queue, table, 'read', (now) =>
+      [...grouped(keys, (key) => groupOfKey(now, key))].map(([groupId, own]) => ({
+        groupId,
+        argv: [argv[0]!, ...own],
+      })),
     );
-    const refusal = (await Promise.all(asked)).find((reply) => reply !== undefined);
+    let refusal: Reply | undefined;
+    for (const { groupId, argv: asked, outcome } of answers) {
+      const reply = replyTo(outcome);
+      if (reply.kind !== 'bulk') refusal ??= reply;
+      else this.watched.push({ groupId, token: reply.bytes.toString('latin1'), keys: asked.slice(1) });
+    }
     if (refusal !== undefined) this.refused(row);
     return refusal ?? OK;
   }
@@ -255,8 +253,15 @@ async function routeQueued(
     ...(users.some((user) => user !== undefined) && { users }),
     ...(watched.length > 0 && { watched }),
   };
-  const outcome = await sendToSlot(queue, groupId!, kind, group);
   const [asked] = onKeys;
+  // The table is the one of the first queued command. A later one could hide that a FLUSHDB or DBSIZE has lost half its keys to a split.
+  const outcome = await sendToSlot(
+    queue,
+    groupId!,
+    kind,
+    group,
+    asked && meantByGroup(asked.table, groupId!),
+  );
   if (outcome.kind === 'refused' && outcome.why === 'moved' && asked) host.keysMoved(groupId!, asked.table);
   return outcome;
 }

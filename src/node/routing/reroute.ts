@@ -13,6 +13,9 @@ import type { Router } from './router.js';
 import { replyWithin, scanReply, scanWithin, slotOfCursor, slotsWith } from './scan-road.js';
 import { gather, merge, type Plan, planOf } from './scatter.js';
 
+/** Pause before a command is rerouted a second time, while the topology here still shows its slot unchanged. */
+export const REROUTE_PAUSE_MS = 20;
+
 type Done = (outcome: RouteOutcome) => void;
 
 export interface NewRoute {

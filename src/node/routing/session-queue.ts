@@ -31,7 +31,7 @@ import type { ForwardedRequest, ForwardOutcome, Leadership, ReadReplies } from '
 import { same } from './leaders.js';
 import { isOvertaken, type Newest, NONE, overtaken } from './overtaken.js';
 import type { Payload } from './payload.js';
-import { newRoute, sendAlong } from './reroute.js';
+import { newRoute, REROUTE_PAUSE_MS, sendAlong } from './reroute.js';
 import { MOVED, type RouteOutcome, type RouteRequest } from './route.js';
 import type { Router } from './router.js';
 import { nameOfReader } from './wire.js';
@@ -79,8 +79,6 @@ function mayEnter(next: State, state: State): boolean {
 const LANES_MAX = 256;
 /** How often a lane without a leader checks whether its group still exists. */
 const GONE_CHECK_MS = 200;
-/** Pause before a command is rerouted a second time, while the topology here still shows its slot unchanged. */
-const REROUTE_PAUSE_MS = 20;
 const NO_LEADER: RouteOutcome = { kind: 'refused', why: 'noLeader' };
 const NOT_SENT: Leadership = { nodeId: 0, term: 0 };
 
@@ -117,7 +115,7 @@ export class SessionQueue {
 
   /** `name`, by which slots' leaders know the session, must be unique in the cluster and through restarts. */
   constructor(
-    private readonly router: Router,
+    readonly router: Router,
     public name: string,
   ) {
     this.layout = router.node.topology().layout;

@@ -122,6 +122,11 @@ export function meantBy(table: Slots, slot: number): Interval | undefined {
   return table.starts && intervalOf(table, slot);
 }
 
+/** As `meantBy`, for the slot of this group. */
+export function meantByGroup(table: Slots, groupId: number): Interval | undefined {
+  return table.starts && intervalOfGroup(table, groupId);
+}
+
 /** The interval of a group's slot; undefined if the table has no such group. */
 export function intervalOfGroup(table: Slots, groupId: number): Interval | undefined {
   const slot = slotOfGroup(table, groupId);

@@ -13,7 +13,7 @@ import type { SlotRequest } from './request.js';
  */
 const REMEMBER_MS = 2000;
 
-export type Routed = Pick<SlotRequest<unknown>, 'session' | 'group' | 'meant'>;
+type Routed = Pick<SlotRequest<unknown>, 'session' | 'group' | 'meant'>;
 
 export class SentBack {
   private readonly untilMs = new Map<string, number>();
@@ -28,7 +28,7 @@ export class SentBack {
 
   /** Whether the request must be refused too, wherever its keys are. */
   follows(own: OwnKeys, { session, group, meant }: Routed): boolean {
-    if (this.untilMs.size === 0 || group.kind !== 'lone') return false;
+    if (this.untilMs.size === 0 || group.kind === 'step') return false;
     const isRoutedRight = meant === undefined ? own.interval === undefined : isSame(meant, own.all);
     return !isRoutedRight && (this.untilMs.get(session) ?? 0) > this.env.monotonicMs();
   }

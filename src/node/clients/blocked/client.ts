@@ -6,11 +6,11 @@ import { type Answer, CLOSE } from '../../../resp/handler.js';
 import type { Reply } from '../../../resp/reply.js';
 import { groupOfKey } from '../../../slot/model/layout.js';
 import { CROSS_SLOT, replyTo } from '../../routing/answers.js';
+import { askSlots } from '../../routing/ask-slots.js';
 import type { UnblockedBy } from '../../routing/blocked-calls.js';
 import type { RouteOutcome } from '../../routing/route.js';
 import { sendUnit } from '../../routing/send-unit.js';
 import type { SessionQueue } from '../../routing/session-queue.js';
-import { sendToSlot } from '../../routing/session-queue.js';
 import { nameOfReader } from '../../routing/wire.js';
 import { type Asking, denialOf } from '../permission.js';
 import type { SessionHost } from '../session-host.js';
@@ -56,7 +56,7 @@ export class BlockedClient {
     const { env } = this.session.host.router;
     const now = request.row.waits!.now!;
     const dueMs = env.monotonicMs() + timeoutMs;
-    const outcomes = await Promise.all(keys.map((key) => this.ask(key, now.question(key))));
+    const outcomes = await this.ask(keys, now.question);
     if (this.isGone) return answer(CLOSE);
     const failed = outcomes.find(({ kind }) => kind !== 'done');
     if (failed !== undefined) return answer(replyTo(failed));
@@ -64,12 +64,16 @@ export class BlockedClient {
     this.wait(fixed, Math.max(0, dueMs - env.monotonicMs()), answer);
   }
 
-  private ask(key: Buffer, argv: Args): Promise<RouteOutcome> {
+  private async ask(
+    keys: readonly Buffer[],
+    question: (key: Buffer) => Args,
+  ): Promise<readonly RouteOutcome[]> {
     const { current, queue } = this.session;
-    const table = current.info;
-    if (table === undefined) return Promise.resolve({ kind: 'refused', why: 'noLeader' });
-    const group = { kind: 'lone', commands: [argv] } as const;
-    return sendToSlot(queue, groupOfKey(table, key), 'read', group);
+    if (current.info === undefined) return [{ kind: 'refused', why: 'noLeader' }];
+    const answers = await askSlots(queue, current.info, 'read', (table) =>
+      keys.map((key) => ({ groupId: groupOfKey(table, key), argv: question(key) })),
+    );
+    return answers.map(({ outcome }) => outcome);
   }
 
   private wait(request: Request, timeoutMs: number, answer: Answer): void {

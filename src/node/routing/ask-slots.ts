@@ -1,0 +1,39 @@
+/** Commands that a node sends on its own, and that may run twice: WATCH's tokens, the end of a stream, copies of scripts and libraries. */
+import type { TableInfo } from '../../cluster/topology.js';
+import type { Args } from '../../commands/command.js';
+import { pause } from '../../env.js';
+import { REROUTE_PAUSE_MS } from './reroute.js';
+import type { RouteOutcome } from './route.js';
+import { type SessionQueue, sendToSlot } from './session-queue.js';
+
+export interface Question {
+  readonly groupId: number;
+  readonly argv: Args;
+}
+
+/**
+ * Sends the commands that `questionsFor` gives for the table, and returns each with its outcome. If a split or merge has moved some keys, all are
+ * asked anew of the table as it is then, until the no-leader timeout ends.
+ */
+export async function askSlots(
+  queue: SessionQueue,
+  known: TableInfo,
+  kind: 'read' | 'write',
+  questionsFor: (table: TableInfo) => readonly Question[],
+): Promise<readonly (Question & { readonly outcome: RouteOutcome })[]> {
+  const { env, node, settings } = queue.router;
+  const untilMs = env.monotonicMs() + settings.noLeaderTimeoutMs;
+  for (;;) {
+    const table = node.topology().tableById(known.tableId) ?? known;
+    const answers = await Promise.all(
+      questionsFor(table).map(async (question) => {
+        const group = { kind: 'lone', commands: [question.argv] } as const;
+        return { ...question, outcome: await sendToSlot(queue, question.groupId, kind, group) };
+      }),
+    );
+    const moved = answers.filter(({ outcome }) => outcome.kind === 'refused' && outcome.why === 'moved');
+    if (moved.length === 0 || env.monotonicMs() >= untilMs) return answers;
+    for (const { groupId } of moved) node.keysMoved(groupId, table);
+    await pause(env, REROUTE_PAUSE_MS);
+  }
+}
