@@ -37,6 +37,8 @@ export const FILTERS_LEVEL = 6;
 export const TABLE_CHANGES_LEVEL = 6;
 /** Nodes below it can't hold the manager's metadata, and don't support `talus pm move`. */
 export const MANAGER_LEVEL = 6;
+/** Nodes below it don't say for which keys a WATCH or a transaction is meant, so a slot can't tell whether these were routed right. */
+export const SENT_BACK_LEVEL = 6;
 /** Nodes below it don't accept the mark of a traced request. */
 export const TRACES_LEVEL = 4;
 /** Nodes below it ignore users, and let every client do everything. */

@@ -49,7 +49,7 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
     private readonly slot: ServedSlot<R>,
     private readonly channels: BlockedChannels,
   ) {
-    this.sentBack = new SentBack(slot.env);
+    this.sentBack = new SentBack(slot.env, slot.peers);
     this.lockQueue = new LockQueue(slot, this);
     this.requests = new Requests(slot, this);
     this.reads = new Reads(slot, this.requests, this.lockQueue);

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TableInfo } from '../../src/cluster/topology.js';
 import { gate, type Request } from '../../src/commands/table.js';
-import { newRoute } from '../../src/node/routing/reroute.js';
+import { planAgain } from '../../src/node/routing/reroute.js';
 import type { RoutedCommand } from '../../src/node/routing/route.js';
 import type { Router } from '../../src/node/routing/router.js';
 import { table } from './session-world.js';
@@ -15,7 +15,7 @@ function slotsAfter(name: string, before: TableInfo, now: TableInfo): readonly n
   const { row, argv } = gate([Buffer.from(name)]) as Request;
   const node = { keysMoved: () => {}, topology: () => ({ tableById: () => now }) };
   const command = { table: before, slot: 0, row, argv } as RoutedCommand;
-  const { plan } = newRoute({ node } as unknown as Router, command, false)!;
+  const { plan } = planAgain({ node } as unknown as Router, command, false)!;
   return plan !== 'unit' && plan.kind === 'parts' ? plan.parts.map(({ slot }) => slot) : undefined;
 }
 

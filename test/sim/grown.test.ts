@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { integer, type Reply } from '../../src/resp/reply.js';
+import type { Reply } from '../../src/resp/reply.js';
 import { askWorld } from './asked-world.js';
 import { reshape } from './reshape-story.js';
 import { encodeCommand } from './workload.js';
@@ -10,7 +10,7 @@ import { encodeCommand } from './workload.js';
 /** They lie in the lower and the upper half of a table. */
 const [LOW, HIGH] = ['b', 'a'];
 /** Shorter than the way between two nodes, so that commands are under way at every moment. */
-const SEND_EVERY_US = 500;
+const SEND_EVERY_US = 1000;
 /** More than a client sends while a slot changes. */
 const UNANSWERED_MAX = 500;
 const SCRIPT = "return redis.call('INCR', KEYS[1])";
@@ -86,30 +86,52 @@ test('a table that was merged answers like one that was made with one slot', asy
   assert.deepEqual(await repliesAfter(2, 1), await repliesAfter(1));
 });
 
-/** What a client sends again and again. Each round adds 2 to the low key and 1 to the high one. */
+/** What a client sends again and again. Each INCR counts one of its two keys up, so a reply shows whether it ran in its turn. */
 const ROUNDS: Readonly<Record<string, (low: string, high: string) => readonly string[][]>> = {
-  transactions: (low, high) => [['INCR', high], ['INCR', low], ['MULTI'], ['INCR', low], ['EXEC']],
-  'WATCH, DBSIZE and XREAD': (low, high) => [
-    ['INCRBY', low, '2'],
+  transactions: (low, high) =>
+    [low, high].flatMap((key) => [['INCR', high], ['INCR', low], ['MULTI'], ['INCR', key], ['EXEC']]),
+  'WATCH, KEYS and XREAD': (low, high) => [
+    ['INCR', low],
     ['WATCH', high],
     ['UNWATCH'],
-    ['DBSIZE'],
+    ['KEYS', high],
     ['INCR', high],
     ['XREAD', 'BLOCK', '1', 'STREAMS', `${high}stream`, '$'],
   ],
 };
 
+/** The integers among the replies, also those inside the reply to EXEC. */
+function countsIn(replies: readonly Reply[]): readonly number[] {
+  return replies.flatMap((reply) => {
+    assert.ok(reply.kind !== 'error', JSON.stringify(reply));
+    if (reply.kind === 'array') return countsIn(reply.items);
+    return reply.kind === 'integer' ? [Number(reply.value)] : [];
+  });
+}
+
+function countsInOrder(commands: readonly string[][], rounds: number): readonly number[] {
+  const counts = new Map<string, number>();
+  const keys = commands.flatMap(([name, key]) => (name === 'INCR' ? [key!] : []));
+  return Array.from({ length: rounds }, () => keys)
+    .flat()
+    .map((key) => counts.set(key, (counts.get(key) ?? 0) + 1).get(key)!);
+}
+
 for (const [name, round] of Object.entries(ROUNDS))
-  test(`a pipeline of ${name} that never pauses meets no error while its slot is split and merged`, () =>
-    askWorld({ slots: 1 }, async (world, ask) => {
+  test(`a pipeline of ${name} that never pauses runs in order and without an error while its slot is split and merged`, () =>
+    askWorld({ slots: 1 }, async (world) => {
       const clients = [1, 2, 3].map((machine) => {
         const replies: Reply[] = [];
         const connection = world.connect(machine, {
           reply: (reply) => void replies.push(reply),
           closed: () => {},
         })!;
-        const [low, high] = [`{${LOW}}${machine}`, `{${HIGH}}${machine}`];
-        return { connection, replies, low, high, commands: round(low, high), rounds: 0 };
+        return {
+          connection,
+          replies,
+          commands: round(`{${LOW}}${machine}`, `{${HIGH}}${machine}`),
+          rounds: 0,
+        };
       });
       const unanswered = ({ rounds, commands, replies }: (typeof clients)[number]): number =>
         rounds * commands.length - replies.length;
@@ -126,17 +148,6 @@ for (const [name, round] of Object.entries(ROUNDS))
       for (const slots of [2, 1, 2]) await reshape(world, slots);
       isSending = false;
       await world.wait('answers', 60_000, () => clients.every((client) => unanswered(client) === 0));
-      for (const { replies, low, high, rounds } of clients) {
-        assert.deepEqual(
-          replies.filter(({ kind }) => kind === 'error'),
-          [],
-        );
-        assert.deepEqual(
-          await ask([
-            ['INCRBY', low, '0'],
-            ['INCRBY', high, '0'],
-          ]),
-          [integer(2 * rounds), integer(rounds)],
-        );
-      }
+      for (const { replies, commands, rounds } of clients)
+        assert.deepEqual(countsIn(replies), countsInOrder(commands, rounds));
     }));

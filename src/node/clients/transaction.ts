@@ -16,10 +16,9 @@ import type { CommandGroup } from '../../slot/model/group.js';
 import { groupOfKey, meantByGroup } from '../../slot/model/layout.js';
 import { CROSS_SLOT, replyTo } from '../routing/answers.js';
 import { askSlots } from '../routing/ask-slots.js';
-import { MOVED, type RouteOutcome } from '../routing/route.js';
+import type { RouteOutcome } from '../routing/route.js';
 import { type ScriptUserOf, sendUnit, type UnitCommand, type UnitHost } from '../routing/send-unit.js';
 import type { SessionQueue } from '../routing/session-queue.js';
-import { sendToSlot } from '../routing/session-queue.js';
 import type { Watched } from '../routing/unit.js';
 import { mayWrite } from './pause.js';
 import type { SessionHost } from './session-host.js';
@@ -218,10 +217,9 @@ export async function runQueued(
   });
   let replies: readonly Reply[] = [];
   if (onKeys.length + watched.length > 0) {
-    // A transaction runs as a unit if its keys are in several slots, or may be by now.
-    const atOnce = isSpread(queued) ? MOVED : await routeQueued(host, queued, onKeys, queue, scriptUser);
-    const isMoved = atOnce.kind === 'refused' && atOnce.why === 'moved';
-    const outcome = isMoved ? await sendUnit(host, queue, onKeys, scriptUser, watched) : atOnce;
+    const outcome = isSpread(queued)
+      ? await sendUnit(host, queue, onKeys, scriptUser, watched)
+      : await routeQueued(host, queued, onKeys, queue, scriptUser);
     if (outcome.kind === 'refused' && outcome.why === 'touched') return NULL_ARRAY;
     if (outcome.kind !== 'done') return replyTo(outcome);
     replies = outcome.replies;
@@ -236,11 +234,12 @@ export async function runQueued(
   return array(all);
 }
 
-async function routeQueued(
+/** Sends the transaction to its one slot. If a split or merge has changed that slot, it runs as a unit. */
+function routeQueued(
   host: TransactionHost,
   { groupIds, watched }: Queued,
   onKeys: readonly UnitCommand[],
-  queue: Pick<SessionQueue, 'execute'>,
+  queue: SessionQueue,
   scriptUser: ScriptUserOf,
 ): Promise<RouteOutcome> {
   const [groupId] = [...groupIds, ...watched.map((one) => one.groupId)] as number[];
@@ -255,13 +254,10 @@ async function routeQueued(
   };
   const [asked] = onKeys;
   // The table is the one of the first queued command. A later one could hide that a FLUSHDB or DBSIZE has lost half its keys to a split.
-  const outcome = await sendToSlot(
-    queue,
-    groupId!,
-    kind,
-    group,
-    asked && meantByGroup(asked.table, groupId!),
-  );
-  if (outcome.kind === 'refused' && outcome.why === 'moved' && asked) host.keysMoved(groupId!, asked.table);
-  return outcome;
+  const meant = asked && meantByGroup(asked.table, groupId!);
+  const asUnit = (): Promise<RouteOutcome> => {
+    if (asked) host.keysMoved(groupId!, asked.table);
+    return sendUnit(host, queue.pastHold, onKeys, scriptUser, watched);
+  };
+  return new Promise((done) => queue.execute(groupId!, { kind, here: false, group, meant, asUnit, done }));
 }

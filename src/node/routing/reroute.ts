@@ -2,13 +2,14 @@
  * Where a command goes after a slot has refused it because a split or merge had moved some or all of its keys. When it goes there is decided by
  * its session's queue (session-queue.ts).
  */
+import { invariant } from '../../assert.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args } from '../../commands/command.js';
 import { gate, isWrite, type Request } from '../../commands/table.js';
 import { intervalOf, intervalOfGroup } from '../../slot/model/layout.js';
 import { type Interval, isBefore, isSame, overlapOf } from '../../slot/model/position.js';
 import { walkRange } from './range-walk.js';
-import { MOVED, type RoutedCommand, type RouteOutcome } from './route.js';
+import { MOVED, type RoutedCommand, type RouteOutcome, type RouteRequest } from './route.js';
 import type { Router } from './router.js';
 import { replyWithin, scanReply, scanWithin, slotOfCursor, slotsWith } from './scan-road.js';
 import { gather, merge, type Plan, planOf } from './scatter.js';
@@ -19,6 +20,12 @@ export const REROUTE_PAUSE_MS = 20;
 type Done = (outcome: RouteOutcome) => void;
 
 export interface NewRoute {
+  /** For a unit `send` never calls `done` synchronously. */
+  readonly isUnit: boolean;
+  send(done: Done): void;
+}
+
+export interface Replanned {
   readonly command: RoutedCommand;
   /** The command's table as it is now. */
   readonly table: TableInfo;
@@ -28,10 +35,21 @@ export interface NewRoute {
 
 /** undefined: the command was rerouted before, and the topology here still shows its slot unchanged, so it should pause first. */
 export function newRoute(
+  router: Router,
+  { command, asUnit }: RouteRequest,
+  hasPaused: boolean,
+): NewRoute | undefined {
+  if (asUnit !== undefined) return { isUnit: true, send: (done) => void asUnit().then(done) };
+  invariant(command !== undefined, 'a request that cannot follow its keys was rerouted');
+  const planned = planAgain(router, command, hasPaused);
+  return planned && { isUnit: planned.plan === 'unit', send: (done) => sendAlong(router, planned, done) };
+}
+
+export function planAgain(
   { env, node }: Router,
   command: RoutedCommand,
   hasPaused: boolean,
-): NewRoute | undefined {
+): Replanned | undefined {
   const { groupId } = command.table.groups[command.slot]!;
   const own = intervalOf(command.table, command.slot);
   node.keysMoved(groupId, command.table);
@@ -46,8 +64,8 @@ export function newRoute(
   return { command, table, plan: plan.kind === 'crossSlot' ? 'unit' : plan };
 }
 
-/** Sends the command by its new route, as one request or several. For a unit `done` is never called synchronously. */
-export function sendAlong({ env, settings }: Router, { command, table, plan }: NewRoute, done: Done): void {
+/** Sends the command by its new route, as one request or several. */
+function sendAlong({ env, settings }: Router, { command, table, plan }: Replanned, done: Done): void {
   const { row, argv, sender } = command;
   if (plan === 'unit') return void sender.runAsUnit(table, gate(argv) as Request).then(done);
   const untilMs = command.untilMs ?? env.monotonicMs() + settings.noLeaderTimeoutMs;

@@ -28,8 +28,10 @@ export interface RouteRequest {
   readonly waits?: number;
   /** The interval of keys that this node believes the slot to have; only for a table that has been split. */
   readonly meant?: Interval | undefined;
-  /** With this the request follows its keys when a split or merge has moved them. Without it the outcome is `MOVED`. */
+  /** With this the request follows its keys when a split or merge has moved them. Without it or `asUnit` the outcome is `MOVED`. */
   readonly command?: RoutedCommand;
+  /** How a transaction follows its keys. It is called in the request's turn, and must send past the session's hold. */
+  readonly asUnit?: () => Promise<RouteOutcome>;
   /** The request skips its session's hold, because the held requests wait for it: for example one that stands for a rerouted command. */
   readonly skipsHold?: boolean;
   /**

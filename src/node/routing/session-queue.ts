@@ -31,7 +31,7 @@ import type { ForwardedRequest, ForwardOutcome, Leadership, ReadReplies } from '
 import { same } from './leaders.js';
 import { isOvertaken, type Newest, NONE, overtaken } from './overtaken.js';
 import type { Payload } from './payload.js';
-import { newRoute, REROUTE_PAUSE_MS, sendAlong } from './reroute.js';
+import { newRoute, REROUTE_PAUSE_MS } from './reroute.js';
 import { MOVED, type RouteOutcome, type RouteRequest } from './route.js';
 import type { Router } from './router.js';
 import { nameOfReader } from './wire.js';
@@ -285,7 +285,7 @@ export class SessionQueue {
       request.noLeaderAtMs = undefined;
     }
     const isMoved = outcome.kind === 'refused' && outcome.why === 'moved';
-    if (isMoved && request.source.command !== undefined) markMoved(lane, request);
+    if (isMoved && followsKeys(request)) markMoved(lane, request);
     else if (this.mayRetry(request, outcome)) markRetry(lane, request);
     else if (outcome.kind !== 'refused') noteRun(lane, request);
     const isFinal = request.state === 'sent';
@@ -357,13 +357,13 @@ export class SessionQueue {
       groupId: lane.groupId,
     });
     if (lane.queue[0] !== undefined && !isBehindMoved(lane, lane.queue[0])) return;
-    const all = [...lane.moved.splice(0), ...takeFromQueue(lane, (one) => one.source.command !== undefined)];
+    const all = [...lane.moved.splice(0), ...takeFromQueue(lane, followsKeys)];
     const tooLate = overtaken(all, lane.ranSinceMoved.splice(0));
     // Their stand-ins get new sequence numbers, so newer requests of the session must wait for them.
     this.hold();
     for (const request of all.sort(bySequence)) {
       if (tooLate.has(request) || isOvertaken(request, lane.ranBeforeMoved)) this.answer(request, NO_LEADER);
-      else if (request.source.command === undefined) this.answer(request, MOVED);
+      else if (!followsKeys(request)) this.answer(request, MOVED);
       else this.queueRerouting(request);
     }
     this.sendQueued(lane);
@@ -380,22 +380,20 @@ export class SessionQueue {
     this.reroute();
   }
 
-  /** Sends commands after their keys. One whose keys now lie in several slots runs as a unit, after the earlier ones and before the later. */
+  /** Sends commands after their keys. A transaction, or a command whose keys were parted, runs as a unit, after the earlier ones and before the later. */
   private reroute(hasPaused = false): void {
     if (this.isReroutingBusy) return;
     this.isReroutingBusy = true;
     for (let isFirst = true; this.rerouting.length > 0; isFirst = false) {
       const request = this.rerouting[0]!;
-      const { command } = request.source;
-      invariant(command !== undefined, 'only commands are rerouted', { sequence: request.sequence });
-      const route = newRoute(this.router, command, hasPaused && isFirst);
+      const route = newRoute(this.router, request.source, hasPaused && isFirst);
       if (route === undefined)
         return void this.router.env.after(REROUTE_PAUSE_MS, () => this.resumeRerouting(true));
-      const isUnit = route.plan === 'unit';
+      const { isUnit } = route;
       if (isUnit && this.standIns > 0) break;
       this.rerouting.shift();
       request.enter('rerouted');
-      sendAlong(this.router, route, (outcome) => {
+      route.send((outcome) => {
         this.answer(request, outcome);
         if (isUnit) this.resumeRerouting(false);
       });
@@ -523,6 +521,10 @@ class Lane {
 
 function isIdle({ queue, inFlight, moved }: Lane): boolean {
   return queue.length === 0 && inFlight === 0 && moved.length === 0;
+}
+
+function followsKeys({ source }: QueuedRequest): boolean {
+  return source.command !== undefined || source.asUnit !== undefined;
 }
 
 /** Whether an earlier request has moved. This one must then wait: it may need the same keys, wherever they are now. */

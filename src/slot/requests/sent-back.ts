@@ -2,6 +2,7 @@
  * The sessions whose commands a slot has just refused as `moved`. More of such a session's pipeline may be on its way, routed by the same old
  * topology. If the slot ran those commands whose keys have stayed, they would pass the refused ones, which then could not be sent again.
  */
+import { SENT_BACK_LEVEL } from '../../cluster/features.js';
 import type { Env, Timer } from '../../env.js';
 import { isSame } from '../model/position.js';
 import type { OwnKeys } from '../state/own-keys.js';
@@ -19,9 +20,13 @@ export class SentBack {
   private readonly untilMs = new Map<string, number>();
   private timer: Timer | undefined;
 
-  constructor(private readonly env: Pick<Env, 'after' | 'monotonicMs'>) {}
+  constructor(
+    private readonly env: Pick<Env, 'after' | 'monotonicMs'>,
+    private readonly peers: { featureLevel(): number },
+  ) {}
 
   add(session: string): void {
+    if (this.peers.featureLevel() < SENT_BACK_LEVEL) return;
     this.untilMs.set(session, this.env.monotonicMs() + REMEMBER_MS);
     this.forgetLater();
   }
