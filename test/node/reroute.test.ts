@@ -83,3 +83,19 @@ test('WAIT looks for a rerouted write in the log of its new slot, and for earlie
     [now.groups[1]!.groupId]: second,
   });
 });
+
+test('a command that was held behind rerouted ones is rerouted in its turn, although those ran after it had come', async () => {
+  const client = new Client();
+  const { fleet } = client;
+  for (const words of [`SET ${right} 1`, `SET ${left} 1`]) client.send(words);
+  for (const sent of fleet.sent.slice()) fleet.refused(sent, 'moved');
+  client.send(`GET ${right}`);
+  fleet.done(fleet.sent[2]!);
+  fleet.refused(fleet.sent[3]!, 'moved');
+  await fleet.clock.pass(100);
+  fleet.done(fleet.sent[4]!);
+  fleet.refused(fleet.sent[5]!, 'moved');
+  assert.deepEqual(fleet.sentWords.slice(4), [`2: SET ${left} 1`, `2: GET ${right}`, `2: GET ${right}`]);
+  fleet.done(fleet.sent[6]!);
+  assert.deepEqual(client.answered, ['set done', 'set done', 'get done']);
+});

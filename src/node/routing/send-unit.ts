@@ -58,6 +58,9 @@ export async function sendUnit(
     const why = outcome.kind === 'refused' ? outcome.why : undefined;
     // A WATCH token is valid only in the slot that issued it, so keys that moved count as changed.
     if (why === 'moved' && watched.length > 0) return { kind: 'refused', why: 'touched' };
+    // A table that was dropped won't come back.
+    if (why === 'moved' && now.some(({ table }) => host.topology().tableById(table.tableId) === undefined))
+      return outcome;
     // The unit had no effect: a slot that it needs has changed its leader, or was split or merged.
     if ((why === 'moved' || why === 'timeout') && env.monotonicMs() < untilMs) {
       await pause(env, AGAIN_MS);

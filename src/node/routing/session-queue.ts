@@ -95,6 +95,8 @@ export class SessionQueue {
     execute: (groupId, request) => this.execute(groupId, { ...request, skipsHold: true }),
     whenAnswered: (run) => run(),
   };
+  /** Requests are numbered as they arrive, for barriers, and again as they enter their lanes, where what skips the hold comes earlier. */
+  private arrivals = 0;
   private sequence = 0;
   private unanswered = 0;
   /** This node's id, if the session's client uses client tracking. */
@@ -154,7 +156,7 @@ export class SessionQueue {
     if (!source.skipsHold) this.requestCount++;
     this.holdIfKeysMoved();
     this.unanswered++;
-    const request = new QueuedRequest(this, groupId, ++this.sequence, this.name, this.reader, source);
+    const request = new QueuedRequest(this, groupId, ++this.arrivals, this.name, this.reader, source);
     if (request.isStandIn) this.standIns++;
     if (this.held === undefined || source.skipsHold) this.enqueue(request);
     else this.held.push(request);
@@ -165,7 +167,7 @@ export class SessionQueue {
   /** Calls `run` when all requests made so far are answered; later ones don't delay it. Callbacks run in the order of these calls. */
   whenAnswered(run: () => void): void {
     if (this.unanswered === 0) run();
-    else this.barriers.push({ upTo: this.sequence, left: this.unanswered, run });
+    else this.barriers.push({ upTo: this.arrivals, left: this.unanswered, run });
   }
 
   /**
@@ -176,12 +178,12 @@ export class SessionQueue {
     const held: QueuedRequest[] = [];
     this.held = held;
     const earlier = new Promise<void>((resolve) => this.whenAnswered(resolve));
-    const sequence = ++this.sequence;
+    const arrival = ++this.arrivals;
     this.unanswered++;
     await earlier;
     await run();
     this.release(held);
-    this.passBarriers(sequence);
+    this.passBarriers(arrival);
   }
 
   /** Whether new requests are held behind earlier ones. */
@@ -226,6 +228,7 @@ export class SessionQueue {
     }
     request.enter('queued');
     request.lane = lane;
+    request.sequence = ++this.sequence;
     request.followed = this.router.tracer?.followSlotRequest(groupId);
     lane.queue.push(request);
     this.advance(lane);
@@ -359,7 +362,7 @@ export class SessionQueue {
     if (lane.queue[0] !== undefined && !isBehindMoved(lane, lane.queue[0])) return;
     const all = [...lane.moved.splice(0), ...takeFromQueue(lane, followsKeys)];
     const tooLate = overtaken(all, lane.ranSinceMoved.splice(0));
-    // Their stand-ins get new sequence numbers, so newer requests of the session must wait for them.
+    // Their stand-ins are new requests, so the session's later ones must wait for them.
     this.hold();
     for (const request of all.sort(bySequence)) {
       if (tooLate.has(request) || isOvertaken(request, lane.ranBeforeMoved)) this.answer(request, NO_LEADER);
@@ -418,7 +421,7 @@ export class SessionQueue {
     request.followed?.ended(outcome.kind);
     request.source.done(outcome, request.leader);
     if (request.isStandIn && !wasRerouted && --this.standIns === 0) this.reroute();
-    this.passBarriers(request.sequence);
+    this.passBarriers(request.arrival);
   }
 
   private wrote(groupId: number, at: LogPlace): void {
@@ -427,15 +430,15 @@ export class SessionQueue {
   }
 
   /** Counts the answer to the request of this number, and runs the barriers that have waited for nothing else. */
-  private passBarriers(sequence: number): void {
+  private passBarriers(arrival: number): void {
     const { barriers, standIns } = this;
     const unanswered = --this.unanswered;
     invariant(unanswered >= 0 && standIns >= 0, 'more answers than requests', { unanswered, standIns });
     if (barriers.length === 0) return;
     for (const barrier of barriers) {
-      if (sequence <= barrier.upTo) barrier.left--;
+      if (arrival <= barrier.upTo) barrier.left--;
       invariant(barrier.left >= 0, 'a barrier got more answers than it waits for', {
-        sequence,
+        arrival,
         upTo: barrier.upTo,
       });
     }
@@ -447,6 +450,8 @@ export class SessionQueue {
 class QueuedRequest implements ForwardedRequest {
   state: State = 'held';
   lane: Lane | undefined;
+  /** Its place in the session's order; 0 while it is held. */
+  sequence = 0;
   readonly kind: 'read' | 'write';
   here: boolean;
   readonly group: Payload;
@@ -466,7 +471,7 @@ class QueuedRequest implements ForwardedRequest {
   constructor(
     private readonly queue: SessionQueue,
     readonly groupId: number,
-    readonly sequence: number,
+    readonly arrival: number,
     readonly session: string,
     readonly reader: number | undefined,
     readonly source: RouteRequest,
