@@ -113,7 +113,10 @@ export function loneListener(push: (message: Reply) => void = () => {}): Listene
 const WRONG = error('WRONGPASS invalid username-password pair or user is disabled.');
 
 export class FakeSession implements Session {
-  readonly transaction = new Transaction(() => true);
+  readonly transaction = new Transaction(
+    () => true,
+    () => 0,
+  );
   /** Nothing can be queued here. */
   readonly runTransaction = async (): Promise<Reply> => {
     const taken = this.transaction.take();

@@ -86,6 +86,13 @@ test('a table that was merged answers like one that was made with one slot', asy
   assert.deepEqual(await repliesAfter(2, 1), await repliesAfter(1));
 });
 
+test('a transaction that was queued before a split runs before the commands that follow its EXEC', () =>
+  askWorld({ slots: 1 }, async (world, ask) => {
+    await ask([['MULTI'], ['INCR', LOW], ['INCR', HIGH]]);
+    await reshape(world, 2);
+    assert.deepEqual(countsIn(await ask([['EXEC'], ['INCR', HIGH], ['INCR', LOW]])), [1, 1, 2, 2]);
+  }));
+
 /** What a client sends again and again. Each INCR counts one of its two keys up, so a reply shows whether it ran in its turn. */
 const ROUNDS: Readonly<Record<string, (low: string, high: string) => readonly string[][]>> = {
   transactions: (low, high) =>

@@ -60,7 +60,10 @@ export class ClientSession implements Session, RequestHandler {
     readonly port: Port,
   ) {
     this.connectedAtMs = host.view.clients.env.latelyMs();
-    this.transaction = new Transaction(() => this.slots.maySpread);
+    this.transaction = new Transaction(
+      () => this.slots.maySpread,
+      () => host.topology().layout,
+    );
     this.lastRequestAtMs = this.connectedAtMs;
     const permissionChanged = (): void => {
       connection.authenticated = this.authenticated;
@@ -146,9 +149,9 @@ export class ClientSession implements Session, RequestHandler {
 
   /** Runs a command that the node answers itself. It may change the active gates, also when it completes asynchronously. */
   runHere(row: LocalRow, argv: Args, answer: Answer): 'go' | 'hold' {
-    // PUBLISH and EXEC keep their order when pipelined, except an EXEC with local commands or over several slots.
-    const { endsHere, isSpread } = this.transaction;
-    const mayGoOn = isWrite(row) || (row.inTransaction === 'runs' && !endsHere && !isSpread);
+    // PUBLISH and EXEC keep their order when pipelined, except an EXEC that has local commands or may run as a unit.
+    const { endsHere, mayBeUnit } = this.transaction;
+    const mayGoOn = isWrite(row) || (row.inTransaction === 'runs' && !endsHere && !mayBeUnit);
     const reply = runLocal(row, this, argv);
     this.gatesChanged();
     if (!(reply instanceof Promise)) return this.answerNow(answer, reply);

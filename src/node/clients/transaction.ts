@@ -56,20 +56,24 @@ export class Transaction {
   selected: TableInfo | undefined;
   groupIds = new Set<number | typeof SEVERAL>();
   private bytes = 0;
+  private layoutAtMulti = 0;
   private isSpoiled = false;
   private isUnguarded = false;
   watched: Watched[] = [];
 
-  /** `maySpread`: whether the transaction's keys may lie in several slots. */
-  constructor(private readonly maySpread: () => boolean) {}
+  /** `maySpread`: whether the transaction's keys may lie in several slots. `layout`: the topology's, which changes when keys may have moved. */
+  constructor(
+    private readonly maySpread: () => boolean,
+    private readonly layout: () => number,
+  ) {}
 
   get isOpen(): boolean {
     return this.requests !== undefined;
   }
 
-  /** EXEC will need more than one slot. */
-  get isSpread(): boolean {
-    return isSpread(this);
+  /** EXEC will need more than one slot, or may be sent to one that its keys have left since they were queued. */
+  get mayBeUnit(): boolean {
+    return isSpread(this) || this.layout() !== this.layoutAtMulti;
   }
 
   /** Whether a queued command is one that the node answers itself. */
@@ -80,6 +84,7 @@ export class Transaction {
   begin(): Reply {
     if (this.isOpen) return error('ERR MULTI calls can not be nested');
     this.requests = [];
+    this.layoutAtMulti = this.layout();
     return OK;
   }
 
