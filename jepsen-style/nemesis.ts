@@ -11,6 +11,7 @@ import { type Random, seededRandom } from '../src/random.js';
 import { STRIKE } from './checkers/validity.js';
 import { WOKE } from './checkers/wake-reads.js';
 import { type Cluster, nodeName } from './cluster.js';
+import { waitUntil } from './processes.js';
 import type { Recorder } from './recorder.js';
 
 export const NEMESES = [
@@ -69,6 +70,8 @@ const DOWN_SHARE = 0.4;
 const PAUSE_MS_MIN = 5000;
 const PAUSE_MS_MAX = 7000;
 const QUIET_MS_MIN = 1500;
+/** How much longer the quiet lasts while clients have got too little done. After that the faults go on, and the run is invalid. */
+const SERVED_MS_MAX = 10_000;
 const WAKE_MARGIN_MS = 20;
 /** Too short for a stream to be given up and dialled again in earnest. */
 const DEAF_BEFORE_WAKING_MS = 80;
@@ -144,6 +147,8 @@ export function formatStrike(strike: Strike): string {
 }
 
 export class Nemesis {
+  private acknowledgedAtStrike = 0;
+
   constructor(
     private readonly cluster: Cluster,
     private readonly recorder: Recorder,
@@ -152,11 +157,17 @@ export class Nemesis {
     private readonly random: Random = seededRandom(0),
   ) {}
 
-  /** Resolves when the last strike is healed and every node answers; rejects when one never does. */
-  async run(strikes: readonly Strike[]): Promise<void> {
+  /**
+   * Resolves when the last strike is healed and every node answers; rejects when one never does. Before each strike and after the last,
+   * it waits for `betweenFaultsMin` acknowledged operations: on a busy machine the clock alone leaves clients too little time.
+   */
+  async run(strikes: readonly Strike[], betweenFaultsMin: number): Promise<void> {
+    const isServed = (): boolean =>
+      this.recorder.counts.acknowledged - this.acknowledgedAtStrike >= betweenFaultsMin;
     const startMs = performance.now();
     for (const [at, strike] of strikes.entries()) {
       await sleep(Math.max(0, strike.atMs - (performance.now() - startMs)));
+      await waitUntil(isServed, SERVED_MS_MAX);
       const brokenAtMs = performance.now();
       await this.strike(strike);
       // On a slow machine a node may need longer to come back than the schedule thought.
@@ -164,6 +175,7 @@ export class Nemesis {
       const plannedMs = (strikes[at + 1]?.atMs ?? strike.atMs) - strike.atMs;
       await sleep(Math.max(QUIET_MS_MIN, Math.min(brokenMs, plannedMs / 2)));
     }
+    await waitUntil(isServed, SERVED_MS_MAX);
   }
 
   /** Resolves when it is healed and every node answers. */
@@ -172,6 +184,7 @@ export class Nemesis {
     const names = victims.map(nodeName);
     this.print(`${strike.kind}: ${names.join(', ')} for ${strike.downMs} ms`);
     this.recorder.fault(STRIKE, `${strike.kind} ${names.join(' ')}`, victims.length === 1 ? victims[0]! : 0);
+    this.acknowledgedAtStrike = this.recorder.counts.acknowledged;
     await this.breakAndHeal(strike, victims);
     const silent = await this.cluster.silentNodes();
     if (silent.length > 0)

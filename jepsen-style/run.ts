@@ -100,16 +100,20 @@ export class Run {
     }
     const history = await readHistory(recorder.path);
     results.push(...this.workload.judge(history), ...this.ownResults());
-    // Where a workload's operations count for more, fewer of them show as much between two faults, too.
-    const { operationsMin = OPERATIONS_MIN } = this.workload;
     results.push(
       checkValidity(history, {
-        acknowledgedMin: this.options.operationsMin ?? operationsMin,
-        betweenFaultsMin: Math.ceil((BETWEEN_FAULTS_MIN * operationsMin) / OPERATIONS_MIN),
+        acknowledgedMin: this.options.operationsMin ?? this.workload.operationsMin ?? OPERATIONS_MIN,
+        betweenFaultsMin: this.betweenFaultsMin(),
         faultsPlanned: this.strikes.length,
       }),
     );
     return results;
+  }
+
+  /** Where a workload's operations count for more, fewer of them show as much between two faults, too. */
+  private betweenFaultsMin(): number {
+    const { operationsMin = OPERATIONS_MIN } = this.workload;
+    return Math.ceil((BETWEEN_FAULTS_MIN * operationsMin) / OPERATIONS_MIN);
   }
 
   private async observe(recorder: Recorder): Promise<CheckResult[]> {
@@ -243,7 +247,7 @@ export class Run {
     };
     const random = seededRandom(this.options.seed, 2);
     const nemesis = new Nemesis(cluster, recorder, this.print, random);
-    await Promise.all([nemesis.run(this.strikes), stopEtcd()]);
+    await Promise.all([nemesis.run(this.strikes, this.betweenFaultsMin()), stopEtcd()]);
   }
 
   private ownResults(): CheckResult[] {

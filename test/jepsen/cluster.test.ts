@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { checkValidity } from '../../jepsen-style/checkers/validity.js';
 import { Cluster } from '../../jepsen-style/cluster.js';
 import { readHistory } from '../../jepsen-style/history.js';
 import { Nemesis } from '../../jepsen-style/nemesis.js';
@@ -30,10 +31,13 @@ test('strikes kill and restart the processes, and the history names them', async
   await cluster.untilReady();
   const before = ['node-1', 'node-2', 'node-3', 'pm-1'].map(pidOf);
   const recorder = new Recorder(join(folder, 'history.ndjson'));
-  await new Nemesis(cluster, recorder, () => {}).run([
-    { kind: 'kill-leader', atMs: 0, downMs: 20 },
-    { kind: 'kill-all', atMs: 0, downMs: 20 },
-  ]);
+  await new Nemesis(cluster, recorder, () => {}).run(
+    [
+      { kind: 'kill-leader', atMs: 0, downMs: 20 },
+      { kind: 'kill-all', atMs: 0, downMs: 20 },
+    ],
+    0,
+  );
   recorder.close();
   assert.deepEqual(before.map(isAlive), [false, false, false, true]);
   assert.deepEqual(cluster.running, [1, 2, 3]);
@@ -52,6 +56,25 @@ test('strikes kill and restart the processes, and the history names them', async
   const after = ['node-1', 'node-2', 'node-3', 'pm-1'].map(pidOf);
   await cluster.stop();
   assert.deepEqual(after.map(isAlive), [false, false, false, false]);
+});
+
+test('strikes wait for slow clients, so that the run is valid', async (t) => {
+  const { cluster, folder } = await clusterOf(t);
+  await cluster.untilReady();
+  const recorder = new Recorder(join(folder, 'history.ndjson'));
+  const read = { process: recorder.newProcess(), node: 1, f: 'read', key: 'k' };
+  // Three of its operations take longer than the shortest quiet after a strike.
+  const client = setInterval(() => {
+    recorder.invoke(read.process, read.node, read.f, read.key, null);
+    recorder.complete('ok', read, null);
+  }, 1000);
+  await new Nemesis(cluster, recorder, () => {})
+    .run([{ kind: 'kill-leader', atMs: 0, downMs: 20 }], 3)
+    .finally(() => clearInterval(client));
+  recorder.close();
+  const rules = { acknowledgedMin: 6, betweenFaultsMin: 3, faultsPlanned: 1 };
+  const { verdict, summary } = checkValidity(await readHistory(recorder.path), rules);
+  assert.equal(verdict, 'pass', summary);
 });
 
 test('a process that ends by itself is a crash, one that the harness ends is not', async (t) => {
