@@ -1,58 +1,8 @@
 /** What large keys that are gone left behind: all of it goes, and no slot's leftovers keep another's waiting. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Reclaimable, Reclaimer } from '../../src/slot/checkpoint/reclaim.js';
 import { generationOfNumbers } from '../../src/slot/model/body.js';
-import { stateRange } from '../../src/slot/model/keys.js';
-import { pageKey, reclaimKey } from '../../src/slot/model/page-keys.js';
-import { PagePool } from '../../src/slot/state/page-pool.js';
-import type { EngineWrite } from '../../src/storage/engine/engine.js';
-import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
-import { allRows } from '../../src/storage/engine/rows.js';
-
-/** More than one step removes. */
-const PAGES = 1500;
-
-const range = (first: number, last: number): number[] =>
-  Array.from({ length: last - first + 1 }, (_, at) => first + at);
-
-class Leftovers {
-  readonly engine = new MemoryEngine();
-  readonly states: Reclaimable[] = [];
-  private readonly reclaimer = new Reclaimer(this.engine);
-
-  async add(stateId: number, lives: number, pagesEach = PAGES): Promise<void> {
-    this.states.push({ stateId, pages: new PagePool() });
-    for (let index = 1; index <= lives; index++) await this.putGeneration(stateId, index, pagesEach);
-  }
-
-  putGeneration(stateId: number, index: number, pagesEach = PAGES): Promise<void> {
-    return this.putPages(stateId, index, range(1, pagesEach));
-  }
-
-  async putPages(stateId: number, index: number, pages: readonly number[]): Promise<void> {
-    const generation = generationOfNumbers(index, 0, 5);
-    const batch: EngineWrite[] = [
-      { kind: 'put', key: reclaimKey(stateId, generation), value: Buffer.alloc(0) },
-    ];
-    for (const page of pages)
-      batch.push({ kind: 'put', key: pageKey(stateId, generation, page), value: Buffer.alloc(1) });
-    await this.engine.write(batch, { sync: true });
-  }
-
-  /** One that has time for so many steps; `onStep` hears of each before it is taken. */
-  round(steps: number, onStep: () => void = () => {}): Promise<void> {
-    let left = steps;
-    return this.reclaimer.round(this.states, async () => {
-      onStep();
-      return left-- > 0;
-    });
-  }
-
-  async rowsOf(stateId: number): Promise<number> {
-    return (await allRows(this.engine, stateRange(stateId))).length;
-  }
-}
+import { Leftovers, PAGES, range } from './reclaim-stage.js';
 
 test('a slot with much to reclaim does not keep the others waiting', async () => {
   const leftovers = new Leftovers();
@@ -71,11 +21,11 @@ test('a slot with much to reclaim does not keep the others waiting', async () =>
   );
 });
 
-test('what is left of a set of two million members, 90,000 pages, takes three rounds of the largest size', async () => {
+test('what is left of a set of 200,000 members, 9,000 pages, takes three rounds of five steps', async () => {
   const leftovers = new Leftovers();
-  await leftovers.add(1, 60);
+  await leftovers.add(1, 6);
   let rounds = 0;
-  for (; (await leftovers.rowsOf(1)) > 0; rounds++) await leftovers.round(50);
+  for (; (await leftovers.rowsOf(1)) > 0; rounds++) await leftovers.round(5);
   // Each generation ends with half a step.
   assert.ok(rounds <= 3, `${rounds} rounds`);
 });

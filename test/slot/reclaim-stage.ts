@@ -1,0 +1,53 @@
+/** An engine with the pages of large keys that are gone, and a reclaimer over it. */
+import { type Reclaimable, Reclaimer } from '../../src/slot/checkpoint/reclaim.js';
+import { generationOfNumbers } from '../../src/slot/model/body.js';
+import { stateRange } from '../../src/slot/model/keys.js';
+import { pageKey, reclaimKey } from '../../src/slot/model/page-keys.js';
+import { PagePool } from '../../src/slot/state/page-pool.js';
+import type { EngineWrite } from '../../src/storage/engine/engine.js';
+import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
+import { allRows } from '../../src/storage/engine/rows.js';
+
+/** More than one step removes. */
+export const PAGES = 1500;
+
+export const range = (first: number, last: number): number[] =>
+  Array.from({ length: last - first + 1 }, (_, at) => first + at);
+
+export class Leftovers {
+  readonly engine = new MemoryEngine();
+  readonly states: Reclaimable[] = [];
+  private readonly reclaimer = new Reclaimer(this.engine);
+
+  async add(stateId: number, lives: number, pagesEach = PAGES): Promise<void> {
+    this.states.push({ stateId, pages: new PagePool() });
+    for (let index = 1; index <= lives; index++) await this.putGeneration(stateId, index, pagesEach);
+  }
+
+  putGeneration(stateId: number, index: number, pagesEach = PAGES): Promise<void> {
+    return this.putPages(stateId, index, range(1, pagesEach));
+  }
+
+  async putPages(stateId: number, index: number, pages: readonly number[]): Promise<void> {
+    const generation = generationOfNumbers(index, 0, 5);
+    const batch: EngineWrite[] = [
+      { kind: 'put', key: reclaimKey(stateId, generation), value: Buffer.alloc(0) },
+    ];
+    for (const page of pages)
+      batch.push({ kind: 'put', key: pageKey(stateId, generation, page), value: Buffer.alloc(1) });
+    await this.engine.write(batch, { sync: true });
+  }
+
+  /** One that has time for so many steps; `onStep` hears of each before it is taken. */
+  round(steps: number, onStep: () => void = () => {}): Promise<void> {
+    let left = steps;
+    return this.reclaimer.round(this.states, async () => {
+      onStep();
+      return left-- > 0;
+    });
+  }
+
+  async rowsOf(stateId: number): Promise<number> {
+    return (await allRows(this.engine, stateRange(stateId))).length;
+  }
+}
