@@ -216,7 +216,7 @@ export interface Refused {
  */
 let newest: Request | undefined;
 
-/** Known command, right count of arguments; else Redis' words for what is wrong. */
+/** Looks the command up and checks its count of arguments, before any gate of node/clients/gates.ts. A refusal has Redis' error. */
 export function gate(argv: Args): Request | Refused {
   if (newest?.argv === argv) return newest;
   const row = catalogue.find(argv);

@@ -1,4 +1,7 @@
-/** Carries a connection's bytes. All calls return at once and never call back into the connection before returning. */
+/**
+ * Carries a connection's bytes; `SocketStream` (server.ts) implements it. All calls return at once and never call back into the connection before
+ * returning.
+ */
 export interface ByteStream {
   /** The bytes belong to the stream from now on. */
   write(bytes: Buffer): void;

@@ -14,7 +14,7 @@ const buffer = Buffer.allocUnsafeSlow(READ_BYTES);
 /** A socket, and the way to its bytes. */
 export interface ReadSocket {
   readonly socket: net.Socket;
-  /** Starts reading. Each chunk belongs to `received`. */
+  /** Starts reading. `received` may keep each chunk; server.ts passes it on to `Connection.received`. */
   read(received: (chunk: Buffer) => void): void;
 }
 

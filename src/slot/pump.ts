@@ -296,6 +296,7 @@ export class Pump<R> implements SlotPump<Slot<R>> {
     this.fatal(why);
   }
 
+  /** Runs what waited for a batch to be saved; most of it is `Slot.afterSave`. */
   private letGo(afterSave: readonly (() => void)[]): void {
     if (this.closed) return;
     for (const done of afterSave) done();

@@ -1,4 +1,4 @@
-/** What `start` hands to `done`: as it is if that happens at once, else a promise of it. */
+/** Returns the value that `start` passes to `done`: directly if it comes at once, else as a promise. */
 export function nowOrLater<T>(start: (done: (value: T) => void) => void): T | Promise<Awaited<T>> {
   const found: T[] = [];
   let resolve: ((value: T) => void) | undefined;

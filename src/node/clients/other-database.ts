@@ -14,6 +14,7 @@ const NOT_IN_CLUSTER = error('ERR another database is not within reach in cluste
 
 /** Index of the argument that holds the database number; undefined if the command names no database. */
 export function databaseAt({ row, argv }: Request, isInTransaction: boolean): number | undefined {
+  // SELECT is the one command that `turns` a transaction to another database. Outside of one, the session runs it itself.
   if (row.inTransaction === 'turns') return isInTransaction ? 1 : undefined;
   return row.otherDatabase?.at(argv);
 }
@@ -21,6 +22,7 @@ export function databaseAt({ row, argv }: Request, isInTransaction: boolean): nu
 /** `within`: the command, rewritten for its own database. `across`: the command with the other table's id. Otherwise an error. */
 export type Named = { readonly within: Buffer[] } | { readonly across: Request } | Reply;
 
+/** Resolves MOVE or `COPY ... DB n`. `own` and `other` are the connection's table and the named one, or the errors of looking them up. */
 export function named(
   { row, argv }: Request,
   own: TableInfo | Reply,
@@ -32,8 +34,10 @@ export function named(
   const { at: placeOf, isOption } = row.otherDatabase!;
   const at = placeOf(argv)!;
   const isSame = own.tableId === other.tableId;
+  // A COPY into its own database is a plain COPY: the words `DB n` are dropped.
   if (isSame && isOption) return { within: argv.toSpliced(at - 1, 2) };
   if (port === 'cluster') return NOT_IN_CLUSTER;
   if (isSame) return error(SAME_OBJECTS);
+  // The id takes the number's place, and the new arguments are looked up as a request again.
   return { across: gate(argv.with(at, Buffer.from(String(other.tableId)))) as Request };
 }

@@ -20,6 +20,7 @@ import type { Port, SessionHost } from './session-host.js';
 import { SEVERAL } from './transaction.js';
 import { UnitLine } from './unit-line.js';
 
+/** Usually the request's `Answer` (resp/handler.ts), which leads to `Connection.answer`. */
 type OnReply = (reply: Reply) => void;
 
 const SEND_AGAIN = error('TRYAGAIN the script needs keys of several slots: it was not run, send it again');

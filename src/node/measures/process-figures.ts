@@ -1,4 +1,4 @@
-/** Figures of the node's process, for INFO and the metrics. */
+/** The types of a process' figures, for INFO and the metrics. own-process.ts measures those of the operating system and V8. */
 import type { Port } from '../world/port.js';
 import type { Counters } from './rates.js';
 

@@ -26,6 +26,7 @@ export class SpanSender implements TracesWorld {
   private waiting: Span[] = [];
   private isDue = false;
   private dropped = 0;
+  /** The collector could not be reached at the last attempt; the log has said so once. */
   private isAway = false;
 
   constructor(

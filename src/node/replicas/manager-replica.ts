@@ -1,6 +1,6 @@
 /**
- * The manager's slot as this node has it (cluster/metadata-slot.ts). It stores the metadata of the manager that the node carries, and finds the
- * leading manager's address. pm/services/calls.ts forwards calls to that address.
+ * Connects the placement manager that runs in this node to the slot that holds its metadata (cluster/metadata-slot.ts). The manager reads and
+ * writes the slot through it, and asks it for the leading manager's address, to which pm/services/calls.ts forwards calls.
  */
 
 import { managerGroupId } from '../../cluster/manager-table.js';
@@ -21,11 +21,11 @@ export interface ManagerReplicaHost {
   readonly leaders: Pick<Leaders, 'of' | 'whenKnown' | 'doubt'>;
   nodeId(): number;
   topology(): TopologyView;
-  /** Address of the manager that this node has a session with. */
+  /** Address of the manager to which this node's placement stream (rpc/placement-client.ts) is connected. */
   sessionAddress(): string | undefined;
 }
 
-/** Time-out of a manager's requests to its own slot. After it the manager has lost the slot. */
+/** Time-out of a manager's requests to its own slot. After it the outcome of a write is unknown. */
 const ANSWER_MS = 5000;
 /** A replica that knows no leader for this long may have been removed while its node was away: elections are shorter. */
 const LEADERLESS_MS = 5000;
@@ -38,7 +38,9 @@ export class ManagerReplica implements MetadataSlot {
   private isAsking = false;
   /** When the other members are asked next; undefined while the replica knows its leader. */
   private askDueMs: number | undefined;
+  /** The leader that other members have named, and until when their answer is trusted. */
   private named: { readonly nodeId: number; readonly untilMs: number } | undefined;
+  /** Caches `groupId` for the newest topology. */
   private known: { readonly view: TopologyView; readonly groupId: number | undefined } | undefined;
 
   constructor(private readonly host: ManagerReplicaHost) {}
@@ -56,9 +58,12 @@ export class ManagerReplica implements MetadataSlot {
   }
 
   /**
-   * The leading manager's address. A replica on this node knows the leader, or asks the other members after a while. Without a replica it is the address of the
-   * session, which ends when that manager leads no more. A session with this node's own manager doesn't count: that manager may still have the
-   * metadata of a replica that has gone, and would serve it for ever.
+   * The leading manager's address, from the first source that applies:
+   *
+   * 1. This node's replica of the manager's slot, which knows its leader.
+   * 2. The far end of this node's placement stream, since a manager closes its streams when it stops leading.
+   * 3. The slot's members, if there is no stream or it leads to this node's own manager. That manager has no replica here, so it can't lead; it
+   *    may still hold the metadata of a removed replica, and would serve this stale topology for ever.
    */
   get leaderAddress(): string | undefined {
     const { slot, groupId, host } = this;
@@ -88,6 +93,7 @@ export class ManagerReplica implements MetadataSlot {
     return { kind: 'done', revision: Number(reply.value) };
   }
 
+  /** A read barrier: resolves to true when the replica has applied all that was committed before the call. */
   async catchUp(): Promise<boolean> {
     const outcome = await this.execute('read', { kind: 'confirm', unit: undefined });
     return outcome.kind === 'done';
@@ -124,7 +130,7 @@ export class ManagerReplica implements MetadataSlot {
     return this.groupId === undefined ? undefined : this.host.replicas.get(this.groupId);
   }
 
-  /** Runs a step. All have the same session, so reads see earlier writes. */
+  /** Runs a step in the slot. All steps are ordered like one client's commands, so reads see earlier writes. */
   private execute(kind: 'read' | 'write', step: Step): Promise<Outcome<Reply>> {
     const { env, replicas } = this.host;
     const { groupId } = this;

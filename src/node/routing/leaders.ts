@@ -1,9 +1,9 @@
 /**
  * The leader of each group, as far as this node knows it: from its own replicas, from refusals, or by asking a member.
  *
- * Knowledge is (leader, term) and only moves to higher terms; a leader that refused or went silent is forgotten for its
- * term until a node names it again. Wrong knowledge costs a refusal, never a wrong answer: requests carry the term.
- * A report of "no leader in this term" expires: it may come from a removed member, whose term has risen beyond any that the group has reached.
+ * Knowledge is (leader, term) and only moves to higher terms; a leader that refused or went silent is forgotten until
+ * a node names it again. Wrong knowledge costs a refusal, never a wrong answer: requests carry the term.
+ * A report of "no leader in this term" expires: it may come from a removed member, whose term is higher than the group's.
  */
 import type { Env, Timer } from '../../env.js';
 import type { Leadership } from './forwarder.js';

@@ -69,6 +69,7 @@ function grown(state: State, table: TableInfo, copies: number, view: CopiesView)
     return withMembers(group, set);
   });
   const fewest = groups.reduce((least, group) => Math.min(least, desiredNodeIds(group).length), copies);
+  // The table records how many copies all its slots have reached, and how many it still wants.
   const { replicasWanted: _before, ...rest } = table;
   return { ...rest, ...withCopies(wantedCopies(table), Math.max(table.replicas, fewest)), groups };
 }

@@ -1,5 +1,7 @@
 /**
- * talus.placement.v1.MoveService over the manager.
+ * The gRPC handlers of `talus pm move` (talus.placement.v1.MoveService), which moves the cluster's metadata between a PM process and the nodes.
+ *
+ * The place where the metadata is kept is its *home*. `Leave` retires the old home and returns its records; `Arrive` writes them into the new one.
  */
 import type { UntypedServiceImplementation } from '@grpc/grpc-js';
 import { managerSettings } from '../../cluster/manager-settings.js';
@@ -12,8 +14,9 @@ import type { Home } from './home.js';
 
 type ManagerKey = keyof ReturnType<typeof managerSettings>;
 
-/** The manager's settings that a move compares. Those of table default are left out: most matter only when it is made, and one is a secret. */
+/** The manager's settings that a move compares. Those of the table `default` are left out: most matter only when it is made, and one is a secret. */
 export function settingsOf(config: Pick<PmConfig, ManagerKey>): Settings {
+  // Only the names of the settings are needed, so the argument's value doesn't matter.
   const keys = Object.keys(managerSettings({ replaceAfterSeconds: 0 })) as ManagerKey[];
   const lasting = keys.filter((key) => !key.startsWith('defaultTable'));
   return Object.fromEntries(lasting.map((key) => [kebab(key), String(config[key] ?? '')]));
@@ -34,7 +37,8 @@ export function homeHandlers({
   pmProcess,
 }: HomeService): UntypedServiceImplementation {
   const leave = calls.unary('Leave', WRITE, (request: LeaveRequest) => home.leave(request));
-  // Not forwarded: a node knows the PM process only by its session, which the move ends, so a repeated command would not find the old home.
+  // A node refuses `Leave` instead of forwarding it to the PM process. The move closes the node's stream to that process, after which the node no
+  // longer knows its address: an interrupted move could not be repeated through the node.
   const refuse = calls.unary<LeaveRequest, Records>('Leave', OWN, () => {
     const why = `nothing was changed: a PM process manages this cluster, and must be named itself: --pm ${pmProcess?.()}`;
     throw new PmError('FAILED_PRECONDITION', why);

@@ -1,5 +1,5 @@
 /**
- * Taking a node out of the cluster: first its replicas go to others, then its entry becomes a tombstone. Pure.
+ * Taking a node out of the cluster: first its replicas go to others, then its record is marked as removed. Pure.
  *
  * PM changes only the desired members: the groups' leaders add the new ones, fill them and remove the old ones, as for any other
  * change of members. A group that has lost its majority could not follow: that is refused (copies/quorum.ts).
@@ -88,7 +88,7 @@ function isAllThatIsLeft(state: State, nodeId: number, view: NodesView): boolean
 }
 
 /**
- * The change for the first table in which the node is desired: others take its place, `by` wherever it can hold a copy, else the node
+ * The change for the first table in which the node is desired: its copies go to the replacement `by` where that can hold them, else to nodes
  * that the planner picks. Undefined when no table is left: call it again after each change.
  */
 export function replacementOf(

@@ -1,6 +1,6 @@
 /**
- * The part of a store that lives in memory: records with revisions, and the watches over them. No I/O: the embedded store adds a disk to it, the
- * store in the nodes a slot.
+ * The part of a store that lives in memory: records with revisions, and the watches over them. It does no I/O: the embedded store saves
+ * these records on a disk, and the store in the nodes saves them in a slot.
  */
 
 import type { Env } from '../../env.js';

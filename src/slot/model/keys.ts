@@ -42,7 +42,7 @@ export function keyOf(name: string): Buffer {
   return unpacked(name);
 }
 
-/** The scan position of a place: below 2^46, in hash order. */
+/** A key's two hashes as one number below 2^46, by which SCAN orders keys. */
 export function positionOf(place: KeyHashes): number {
   return place.hash14 * 4294967296 + place.hash32;
 }
@@ -174,8 +174,8 @@ export function keyInState(stateId: number, rest: Buffer): Buffer {
 }
 
 /**
- * `state`: replica -> its state. `garbage`: a state to be cleared. `counter`: the newest state id. `parts`: under which ids a state's
- * rows lie, where that is not its own (parted-engine.ts).
+ * `state`: replica -> its state. `garbage`: a state to be cleared. `counter`: the newest state id. `parts`: the ids of other states
+ * whose rows a state has taken over in a split or merge (parted-engine.ts).
  */
 export type NodeArea = 'state' | 'garbage' | 'counter' | 'parts';
 const NODE_AREAS: readonly NodeArea[] = ['state', 'garbage', 'counter', 'parts'];

@@ -1,6 +1,6 @@
 /**
  * The sessions whose commands a slot has just refused as `moved`. More of such a session's pipeline may be on its way, routed by the same old
- * topology. If the slot ran those commands whose keys have stayed, they would pass the refused ones, which then could not be sent again.
+ * topology. If the slot ran those commands whose keys have stayed, they would overtake the refused ones, which then could not be sent again.
  */
 import { SENT_BACK_LEVEL } from '../../cluster/features.js';
 import type { Env, Timer } from '../../env.js';
@@ -10,7 +10,7 @@ import type { SlotRequest } from './request.js';
 
 /**
  * How long a session is remembered. The rest of a pipeline comes well within this time. There is a limit because a node that can't learn the
- * new topology should still reach the keys that stayed. The node itself refuses what was passed after all (node/routing/overtaken.ts).
+ * new topology should still reach the keys that stayed. If a command is overtaken all the same, its node refuses it (node/routing/overtaken.ts).
  */
 const REMEMBER_MS = 2000;
 
@@ -34,6 +34,7 @@ export class SentBack {
   /** Whether the request must be refused too, wherever its keys are. */
   follows(own: OwnKeys, { session, group, meant }: Routed): boolean {
     if (this.untilMs.size === 0 || group.kind === 'step') return false;
+    // `meant` is the interval that the sender took the slot to have. A sender that names none takes it for never split or merged.
     const isRoutedRight = meant === undefined ? own.interval === undefined : isSame(meant, own.all);
     return !isRoutedRight && (this.untilMs.get(session) ?? 0) > this.env.monotonicMs();
   }

@@ -1,6 +1,8 @@
 /**
- * Sorted names, each with the number under which its record is found. They are kept in runs, short enough to be added to anywhere, and full when
- * names only grow.
+ * A sorted index of key names, by which a table by range lists its dirty records (dirty-records.ts). Each name maps to a *place*, the number
+ * under which its record is kept there.
+ *
+ * Names are stored in short sorted arrays (*runs*), so an insert moves few of them. Names that arrive in ascending order fill each run completely.
  */
 const RUN_MAX = 512;
 
@@ -29,7 +31,7 @@ export class OrderedNames {
     this.runs.splice(runAt + 1, 0, { names: run.names.splice(half), places: run.places.splice(half) });
   }
 
-  /** Places of names from one on, and before another. */
+  /** The places of the names in [from, to). */
   *between(from: string, to: string | undefined): Iterable<number> {
     for (let runAt = this.runOf(from); runAt < this.runs.length; runAt++) {
       const { names, places } = this.runs[runAt]!;

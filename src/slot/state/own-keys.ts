@@ -38,6 +38,7 @@ export class OwnKeys {
   /** Added to the log's index to number the generations of large keys. */
   livesBefore = 0;
 
+  /** The slot's present interval. */
   get all(): Interval | undefined {
     return this.interval ?? this.initialInterval;
   }

@@ -4,13 +4,13 @@
 export interface PoolFigures {
   /** Page faults that needed a load. */
   faults: number;
-  /** The most restarts that a single run has needed. */
+  /** The most times that one command had to run again after a page fault. */
   rerunsMost: number;
   recordsLoaded: number;
   pagesLoaded: number;
   recordsEvicted: number;
   pagesEvicted: number;
-  /** Reads that were refused, as they would have held more than one read may. */
+  /** Reads that were refused because they exceeded the memory limit of a single read. */
   readsRefused: number;
   /** Keys that reads found, and keys that they didn't find. */
   keysFound: number;
@@ -21,11 +21,11 @@ export interface PoolFigures {
   elections: number;
 }
 
-/** How much one search has dropped. */
+/** What one eviction pass has dropped from the pool. */
 export interface Evicted {
   readonly records: number;
   readonly pages: number;
-  /** More may be dropped in the next turn of the event loop. */
+  /** The pass stopped early; the next turn of the event loop may drop more. */
   readonly isCut: boolean;
 }
 

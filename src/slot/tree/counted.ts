@@ -33,7 +33,7 @@ export abstract class CountedTree {
     if (texts.length > 0) this.root = splice(this.pages, this.shape, this.root, [], [], listOfTexts(texts));
   }
 
-  /** Loads the pages of these ranks: for a run that will read them all. */
+  /** Loads the pages of these ranks at once, for a command that will read them all. */
   readAhead(from: number, to: number): void {
     readAhead(this.pages, this.root, Math.max(0, from), Math.min(to, this.count));
   }

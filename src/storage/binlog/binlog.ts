@@ -73,6 +73,7 @@ export interface BinlogFigures {
   bytes: number;
 }
 
+/** `SegmentedBinlog` (writer.ts) implements it. */
 export interface Binlog {
   /**
    * Resolves when the records are durable. One write and one sync are in flight at a time; what is appended meanwhile goes as
