@@ -9,7 +9,7 @@ import { encodeCommand } from './workload.js';
 
 /** They lie in the lower and the upper half of a table. */
 const [LOW, HIGH] = ['b', 'a'];
-/** Shorter than the way between two nodes, so that commands are under way at every moment. */
+/** A slot takes many times as long to change, so commands arrive in each phase of the change. */
 const SEND_EVERY_US = 1000;
 /** More than a client sends while a slot changes. */
 const UNANSWERED_MAX = 500;
