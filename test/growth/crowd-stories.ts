@@ -4,13 +4,23 @@ import type { QuietClient, QuietCluster } from './quiet-cluster.js';
 
 const numbers = (n: number): readonly number[] => Array.from({ length: n }, (_, i) => i);
 
+/** Clients and subscriptions come in waves of this size, because the simulator takes a process for sick when thousands of events wait for it. */
+const WAVE = 1000;
+
 /** Each has asked its command, which needn't be answered. */
-function crowd(cluster: QuietCluster, n: number, commandOf: (i: number) => readonly string[]): QuietClient[] {
-  return numbers(n).map((i) => {
+async function crowd(
+  cluster: QuietCluster,
+  n: number,
+  commandOf: (i: number) => readonly string[],
+): Promise<QuietClient[]> {
+  const clients: QuietClient[] = [];
+  for (const i of numbers(n)) {
+    if (i > 0 && i % WAVE === 0) await cluster.client(0).ask([['ping']]);
     const client = cluster.connect(1 + (i % 2));
     client.send([commandOf(i)]);
-    return client;
-  });
+    clients.push(client);
+  }
+  return clients;
 }
 
 async function answered(clients: readonly QuietClient[]): Promise<void> {
@@ -25,7 +35,7 @@ export const CROWD_STORIES: readonly Story[] = [
   {
     name: 'clients come, are listed, and leave',
     async tell(cluster, n) {
-      const clients = crowd(cluster, n, (i) => ['client', 'setname', `c${i}`]);
+      const clients = await crowd(cluster, n, (i) => ['client', 'setname', `c${i}`]);
       await answered(clients);
       await cluster.client(0).ask([
         ['client', 'list'],
@@ -58,8 +68,8 @@ export const CROWD_STORIES: readonly Story[] = [
     async tell(cluster, n) {
       const listener = cluster.connect(2);
       for (const command of ['subscribe', 'unsubscribe']) {
-        listener.send(numbers(n).map((i) => [command, `room${i}`]));
-        await listener.hear(n);
+        const commands = numbers(n).map((i) => [command, `room${i}`]);
+        for (let at = 0; at < n; at += WAVE) await listener.ask(commands.slice(at, at + WAVE));
       }
       listener.close();
     },
@@ -77,7 +87,7 @@ export const CROWD_STORIES: readonly Story[] = [
   {
     name: 'many clients listen to one channel',
     async tell(cluster, n) {
-      const clients = crowd(cluster, n, () => ['subscribe', 'news']);
+      const clients = await crowd(cluster, n, () => ['subscribe', 'news']);
       await answered(clients);
       await cluster.client(0).ask([['publish', 'news', 'x']]);
       await answered(clients);
@@ -87,7 +97,7 @@ export const CROWD_STORIES: readonly Story[] = [
   {
     name: 'many clients wait for one list',
     async tell(cluster, n) {
-      const clients = crowd(cluster, n, () => ['blpop', 'jobs', '0']);
+      const clients = await crowd(cluster, n, () => ['blpop', 'jobs', '0']);
       await cluster.client(0).ask([['rpush', 'jobs', ...numbers(n).map(String)]]);
       await answered(clients);
       leave(clients);
@@ -96,7 +106,7 @@ export const CROWD_STORIES: readonly Story[] = [
   {
     name: 'many clients wait for one list, which is filled one by one',
     async tell(cluster, n) {
-      const clients = crowd(cluster, n, () => ['blpop', 'jobs', '0']);
+      const clients = await crowd(cluster, n, () => ['blpop', 'jobs', '0']);
       await cluster.client(0).ask(numbers(n).map((i) => ['rpush', 'jobs', String(i)]));
       await answered(clients);
       leave(clients);
@@ -105,7 +115,7 @@ export const CROWD_STORIES: readonly Story[] = [
   {
     name: 'many clients wait for lists of their own, and give up',
     async tell(cluster, n) {
-      const clients = crowd(cluster, n, (i) => ['blpop', `jobs${i}`, '1']);
+      const clients = await crowd(cluster, n, (i) => ['blpop', `jobs${i}`, '1']);
       await answered(clients);
       leave(clients);
     },
@@ -113,7 +123,7 @@ export const CROWD_STORIES: readonly Story[] = [
   {
     name: 'many clients watch one key, which changes',
     async tell(cluster, n) {
-      const clients = crowd(cluster, n, () => ['watch', 'seen']);
+      const clients = await crowd(cluster, n, () => ['watch', 'seen']);
       await answered(clients);
       await cluster.client(0).ask([['set', 'seen', 'x']]);
       for (const client of clients) await client.ask([['multi'], ['get', 'seen'], ['exec']]);
@@ -123,7 +133,7 @@ export const CROWD_STORIES: readonly Story[] = [
   {
     name: 'many clients keep copies of one key, which changes',
     async tell(cluster, n) {
-      const clients = crowd(cluster, n, () => ['hello', '3']);
+      const clients = await crowd(cluster, n, () => ['hello', '3']);
       await answered(clients);
       for (const client of clients)
         await client.ask([
