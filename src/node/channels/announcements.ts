@@ -101,7 +101,7 @@ export class Announcements {
     if (this.waiting.delete(one)) one.run();
   }
 
-  /** Sends the whole list. Changes in the meantime are sent beside it, and may be sent twice. */
+  /** Sends the whole list. Changes in the meantime are sent as usual, so a topic may arrive twice. */
   private tellAll(peer: Peer): void {
     const rest = this.topics[Symbol.iterator]();
     peer.rest = rest;

@@ -51,11 +51,11 @@ const UNCOUNTED = 0;
 export class Channels {
   /** Subscriptions of this node's clients. */
   readonly here = new Subscriptions();
-  /** Keys of which this node's clients keep copies. */
+  /** Client tracking: the keys that this node's clients have cached. */
   readonly copies: Copies;
   /** Whether changes of keys must be recorded: key events are on, or a client of some node tracks a prefix. Read for each entry. */
   keysAreFollowed: boolean;
-  /** Nodes that still have to be informed that their clients' copies may be old. */
+  /** Nodes to which an invalidation could not be sent. They get one for all keys later (`sayStale`). */
   private readonly owed = new Set<NodeId>();
   /** Topics of other nodes' clients. */
   private readonly elsewhere = new Map<NodeId, Topics>();
@@ -63,8 +63,9 @@ export class Channels {
   private readonly announcements: Announcements;
   private readonly tally: Tally;
   private readonly events: EventClasses;
+  /** Whether the cluster's feature level allows channel frames. */
   private isTalking = false;
-  /** Wall-clock time at which the classes of events were chosen; 0: they are as configured. */
+  /** Wall-clock time of the last CONFIG SET of `notify-keyspace-events` on any node; 0: there was none. */
   private chosenAtMs = 0;
 
   constructor(
@@ -131,7 +132,7 @@ export class Channels {
     else this.copies.changed(names, writer);
   }
 
-  /** If the connection has no room, the node is informed later that all copies may be old. A node whose connection broke assumes that by itself. */
+  /** Sends an invalidation. If the connection is full, one for all keys follows later; a node whose connection broke invalidates all by itself. */
   private sayStale(to: NodeId, frame: StaleFrame): void {
     if (this.owed.has(to) || this.say(to, 'reply', { kind: 'stale', ...frame })) return;
     this.owed.add(to);
@@ -142,6 +143,7 @@ export class Channels {
     });
   }
 
+  /** Sends invalidations to the clients that track key prefixes (BCAST). */
   private tellFollowers(notices: readonly Notice[]): void {
     if (!this.keysAreFollowed) return;
     for (const { names, writer } of changesIn(notices)) {

@@ -1,5 +1,5 @@
 /**
- * Client tracking: the connections of this node that keep copies of keys, and the messages to them when a copy is old.
+ * Client tracking: the connections of this node that cache keys (their "copies", not replicas), and the invalidations for them.
  *
  * The replica that serves a read remembers this node (slot/state/readers.ts), and this node remembers the connection. It does so before the read is
  * sent, so that no later change is missed. A change is reported once; a connection that reads the key again is remembered again.
@@ -13,7 +13,7 @@ import type { StaleKeys } from '../../slot/state/readers.js';
 import type { Topic } from './topic.js';
 
 export interface CopyHolder {
-  /** `names`: keys, one character a byte; undefined: everything may be old. `writer`: the session that changed them, if known. */
+  /** `names`: keys, as latin1 strings; undefined: any key may have changed. `writer`: the session that changed them, if known. */
   dropCopies(names: readonly string[] | undefined, writer: string): void;
 }
 
@@ -43,7 +43,7 @@ export class Copies {
     if (!this.all.has(holder)) this.all.set(holder, new Set());
   }
 
-  /** Forgets a connection and what it has read: a key that never changes would else keep every connection that ever read it in memory. */
+  /** Forgets a connection and what it has read: a key that never changes would otherwise keep every connection that ever read it in memory. */
   leave(holder: CopyHolder): void {
     for (const name of this.all.get(holder) ?? []) {
       const holders = this.holders.get(name);

@@ -1,7 +1,7 @@
 /**
  * Which clients of this node listen to which channels, and the delivery of messages to them.
  *
- * A subscriber gets a message once for its channel and once for each pattern of its that matches, as in Redis.
+ * A subscriber gets a message once for its channel and once for each of its patterns that matches, as in Redis.
  */
 import { invariant } from '../../assert.js';
 import { ownBytes } from '../../bytes.js';

@@ -2,7 +2,7 @@
  * A topic that clients can listen to: a channel, a pattern of channels, a sharded channel, or changes of keys with a prefix. Each kind is a
  * namespace of its own, the same for all databases.
  *
- * A topic is a string: a letter for the kind, then the name, one character a byte. So one map holds all kinds, and nodes send topics to each other
+ * A topic is a string: a letter for the kind, then the name in latin1. So one map holds all kinds, and nodes send topics to each other
  * as they are.
  */
 import { unpacked } from '../../bytes.js';

@@ -1,5 +1,5 @@
 /**
- * A set of topics that can be asked which of them a message is for: its channel by name, and every pattern that matches.
+ * The topics of a connection or a node. It finds those that a message is for: its channel by name, and every pattern that matches.
  */
 import { globMatches } from '../../commands/glob.js';
 import type { ChannelKind } from '../../commands/server/session.js';

@@ -1,6 +1,6 @@
 /**
- * Messages between nodes about channels: on the request lane the topics that a node's clients listen to, on the reply lane, which goes back on
- * the same connection, the messages for them.
+ * The Pub/Sub frames between nodes. A node sends its clients' topics on the request lane, and gets the messages for them on the reply lane of
+ * the same connection.
  *
  *   u8 80 | u8 kind | ...
  *     topics    varint number | u8 1: the whole list begins anew | until the end: u8 1 added, 0 removed | bytes topic
@@ -9,8 +9,8 @@
  *     question  varint id | until the end: bytes topic: how many listen to each?
  *     counts    varint id | until the end: varint count, of clients that got the message, or listen to each topic
  *     classes   varint atMs, when they were chosen | text letters: which key events are published (request lane)
- *     stale     varint what: 0 keys that were read, 1 keys of followed prefixes, 2 and 3 the same and all of them | text session that changed
- *               them | until the end: bytes key (reply lane)
+ *     stale     varint flags (1: for trackers of prefixes, else for readers of the keys; 2: all keys) | text session that changed
+ *               the keys | until the end: bytes key (reply lane)
  *
  * The first byte distinguishes these from forwarded requests (routing/wire.ts). Peers of feature level 1 don't know them, and are sent none.
  */

@@ -26,7 +26,7 @@ export class Clients implements ClientsView {
   }
 
   add(client: ClientFacts): void {
-    // The id is a part of the name by which slots keep the session's order.
+    // The id is part of the session's name, by which slots order its requests.
     invariant(!this.connected.has(client.connection.id), 'two connections have one id', {
       id: client.connection.id,
     });

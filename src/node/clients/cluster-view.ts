@@ -63,7 +63,7 @@ export function clusterTableView(host: ViewHost, table: TableInfo | undefined, r
   };
 }
 
-/** One range a slot of the table, in order. */
+/** One range of hash slots for each slot of the table, sorted. */
 function rangesOf(host: ViewHost, table: TableInfo): ClusterRangeView[] {
   const ranges: ClusterRangeView[] = [];
   table.groups.forEach((group, slot) => {

@@ -1,12 +1,12 @@
 /**
  * Which table a connection has selected, and which tables its passwords have opened.
  *
- * - Only its own password opens a table. One that was refused is forgotten at once; one that was right is tried again on the tables
- *   that the connection selects later, if it was given for the default user.
+ * - A table is opened by its own password; that of `default` opens all numbered databases too. A wrong password is forgotten at once. A right
+ *   one, if given for the default user, is also tried on the tables that the connection selects later.
  * - A SELECT that fails leaves the connection without a table until one succeeds. Clients carry on after an error, and what they
  *   write, or flush, is not meant for the table that they wanted to leave.
- * - A user that an operator made (ACL SETUSER) uses the tables that its rules name, or databases and tables without a password. Passwords that
- *   the connection gave earlier no longer count.
+ * - A user that an operator made (ACL SETUSER) may use the tables that its rules name; without such a list, all numbered databases and all tables
+ *   that have no password. Passwords that the connection gave earlier no longer count.
  * - Tables are known by id: one made again under the name of a dropped one is another table.
  */
 import { databaseNumber } from '../../cluster/databases.js';
@@ -154,7 +154,7 @@ export class CurrentTable implements Standing {
     this.moveTo({ tableId: DEFAULT_TABLE_ID });
   }
 
-  /** AUTH: a user is the owner of the table of that name. Without a name it is the default user. */
+  /** AUTH. `user` names an ACL user, or else a table, whose password is then checked; undefined: the default user. */
   async authenticate(user: string | undefined, password: Buffer): Promise<Reply> {
     const topology = this.host.topology();
     if (topology.isUnknown) return STARTING;

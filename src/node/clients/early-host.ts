@@ -1,7 +1,7 @@
 /**
- * The node as its clients know it from the first moment on, also while its data is being opened.
+ * The SessionHost that stands in for the node while its data is being opened, and delegates to it afterwards.
  *
- * During that time the commands that Redis answers while loading (flag `loading`) work, and the others get LOADING: clients send HELLO,
+ * Until the data is open, the commands that Redis answers while loading (flag `loading`) work, and the others get LOADING: clients send HELLO,
  * authenticate and select their table as soon as they are connected, and some give up for good when that fails. Which tables need a password is
  * known from the topology that the node kept when it last ran.
  */
@@ -99,7 +99,7 @@ export class EarlyHost implements SessionHost {
     return this.env.monotonicMs();
   }
 
-  /** A command that needs more of the node than there is yet is answered LOADING, whatever its row's flags promise. */
+  /** The real node. A command that needs it before it is open is answered LOADING, even one with the flag `loading`. */
   private get opened(): SessionHost {
     if (this.node === undefined) throw new CommandError(LOADING.text);
     return this.node;

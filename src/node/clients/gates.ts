@@ -1,12 +1,12 @@
 /**
- * The road of a client's request: the gates before its slots, in the order in which they stand.
+ * The gates: the checks and special cases that session.ts takes a request through, in this order, before it goes to its slots.
  *
  * A gate lets a request go on, answers it, or takes it over until it is answered. It applies only to some commands, and is active for a
- * connection only while there is a reason: an ordinary GET passes none, and a feature that nobody uses costs nothing. A request that has passed
+ * connection only while there is a reason: an ordinary GET passes none, and an unused feature costs nothing. A request that has passed
  * all gates goes to its slots (slot-requests.ts). docs/architecture.md shows this list as a table.
  *
  * Invariant: a connection's active gates are recomputed after every event that may add one: a new topology, a command that this node
- * answers itself, a pause. A gate that is passed without need lets the request go on.
+ * answers itself, a pause. A gate that stays active after its reason has ended lets requests go on.
  */
 import { invariant } from '../../assert.js';
 import { FEATURE_LEVEL } from '../../cluster/features.js';
@@ -202,7 +202,7 @@ export const GATES: readonly Gate[] = [
   },
 ];
 
-/** One bit a gate, the first in the lowest. */
+/** A bit mask: bit i stands for `GATES[i]`. */
 export type GateSet = number;
 invariant(GATES.length <= 31, 'more gates than a GateSet has bits', { gates: GATES.length });
 

@@ -73,7 +73,7 @@ export class Listener implements ChannelsView, Subscriber {
 
   hear(topic: Topic, message: Reply, isOwn: boolean): boolean {
     if (this.unconfirmed.has(topic)) return false;
-    // Until the next request starts, the last SUBSCRIBE may still lack its reply, which the message must follow.
+    // If SUBSCRIBE is the newest request, its reply may still be pending, and the message must not overtake it.
     this.connection.push(message, isOwn || this.connection.requests === this.subscribedAt);
     return true;
   }

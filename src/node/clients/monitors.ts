@@ -2,7 +2,7 @@
  * MONITOR: connections that receive the commands of this node's clients as they begin to run. A monitor that doesn't read is disconnected like a
  * subscriber.
  *
- * Commands of a transaction are shown when it runs, before their EXEC. Commands for operators aren't shown, as in Redis. Those that scripts
+ * Commands of a transaction are shown when it runs, before their EXEC. Admin commands aren't shown, as in Redis. Those that scripts
  * call are shown where they run (measures/command-costs.ts): on the node that leads their slot.
  */
 import type { Args, CommandRow } from '../../commands/command.js';

@@ -1,5 +1,5 @@
 /**
- * Whether a connection's user may run a command, where operators have limited users (ACL SETUSER). What is denied is in ACL LOG.
+ * Checks whether a connection's user may run a command, by the rules of ACL SETUSER. Denials are recorded in ACL LOG.
  */
 import { scriptUser } from '../../commands/acl/as-user.js';
 import type { Denial } from '../../commands/acl/permissions.js';
@@ -32,7 +32,7 @@ export function denialOf(
   return error(text);
 }
 
-/** Looks again at a transaction that is about to run: rights may have changed since its commands were queued. */
+/** Rechecks a transaction that is about to run: rights may have changed since its commands were queued. */
 export function denialOfAll(
   host: Pick<SessionHost, 'users' | 'view'>,
   client: Asking,
@@ -45,7 +45,7 @@ export function denialOfAll(
   return undefined;
 }
 
-/** The user whose rights a script has where it runs; undefined where they are not limited, and for other commands. */
+/** The user whose rights a script runs with; undefined if they are unlimited, or the command is no script. */
 export function scriptUserOf(
   { users }: Pick<SessionHost, 'users'>,
   { user: name }: Pick<CurrentTable, 'user'>,

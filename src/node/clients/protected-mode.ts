@@ -1,7 +1,7 @@
 /**
  * Protected mode, as in Redis: a client from another machine is admitted only if table `default` has a password.
  *
- * Each request checks again until there is one, because the node may learn of the password after the client has connected.
+ * Each request checks again until the client is admitted, because the node may learn of the password after the client has connected.
  */
 import { DEFAULT_TABLE_ID } from '../../cluster/topology.js';
 import type { RequestHandler } from '../../resp/connection.js';

@@ -32,9 +32,9 @@ const LOADS_MAX = 4;
 /** Rounds of copying the libraries, while other clients keep changing them. */
 const COPIES_MAX = 8;
 
-/** Scripts that ScriptRoads remembers; when it is full, it is cleared. */
+/** ScriptRoads is cleared when it holds this many scripts. */
 const ROADS_MAX = 4096;
-/** The name of an EVAL is its text. */
+/** Names are limited in bytes too, because an EVAL is remembered under its whole text. */
 const ROAD_NAMES_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Remembers whether a script needs only the slot of its declared keys (`narrow`) or several (`wide`), by text, digest or function name. */

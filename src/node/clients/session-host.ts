@@ -29,7 +29,7 @@ export interface SessionHost {
   readonly users: Users;
   readonly view: ServingView;
   readonly nodeId: number;
-  /** Makes session names unique through restarts. */
+  /** Makes session names unique across restarts. */
   readonly incarnation: string;
   /** True while the node's data is being opened: only commands that need none run. */
   readonly isLoading?: boolean;

@@ -1,5 +1,5 @@
 /**
- * One client connection's state, and the road of each of its requests: through the gates that stand in its way (gates.ts) to its slots.
+ * One client connection's state, and the path of each of its requests: through the active gates (gates.ts) to its slots.
  *
  * On the plain port any node takes any key. On the cluster port a key led elsewhere is answered MOVED, keys must share
  * one hash slot, and commands without keys cover the slots led here: what Redis Cluster clients expect.
@@ -125,7 +125,7 @@ export class ClientSession implements Session, RequestHandler {
     this.gates = undefined;
   }
 
-  /** Wraps `answer`, so that the command counts as a call in the statistics. EXEC is shown with the commands that it runs. */
+  /** Wraps `answer`, so that the command counts as a call in the statistics. The slow log shows EXEC with the commands that it runs. */
   counted(request: Request, answer: Answer): Answer {
     const { transaction, lastRequestAtMs } = this;
     const shown = request.row.inTransaction === 'runs' ? transaction.shown(request) : request.argv;
@@ -149,7 +149,7 @@ export class ClientSession implements Session, RequestHandler {
 
   /** Runs a command that the node answers itself. It may change the active gates, also when it completes asynchronously. */
   runHere(row: LocalRow, argv: Args, answer: Answer): 'go' | 'hold' {
-    // PUBLISH and EXEC keep their order when pipelined, except an EXEC that has local commands or may run as a unit.
+    // The next request need not wait for PUBLISH or EXEC, which keep their own order, unless EXEC has local commands or may run as a unit.
     const { endsHere, mayBeUnit } = this.transaction;
     const mayGoOn = isWrite(row) || (row.inTransaction === 'runs' && !endsHere && !mayBeUnit);
     const reply = runLocal(row, this, argv);

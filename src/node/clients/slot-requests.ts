@@ -65,7 +65,7 @@ export class SlotRequests implements CommandSender {
 
   /**
    * Runs a script on the slot of its declared keys. If it uses keys of other slots it runs again as a unit, and later calls go straight to a
-   * unit. The client's next request is held until a call has shown which way the script takes; an error such as NOSCRIPT doesn't show that.
+   * unit. The client's next request is held until a call has shown whether the script needs a unit; an error such as NOSCRIPT doesn't show that.
    */
   runScript(table: TableInfo, asked: Request, answer: OnReply): 'go' | 'hold' {
     if (!this.maySpread || isWholeTable(asked)) {
@@ -73,7 +73,7 @@ export class SlotRequests implements CommandSender {
       return 'go';
     }
     const { roads } = this.host.scripts;
-    // A table that has always been one slot needs no note of the way: there a script meets other slots only at the moment of the first split.
+    // Nothing is remembered for a table that has always had one slot: a script meets other slots there only during the first split.
     const name = isUndivided(table) ? undefined : nameOfRoad(table, asked);
     const road = name === undefined ? 'narrow' : roads.get(name);
     let askedBy = 0;
@@ -117,7 +117,7 @@ export class SlotRequests implements CommandSender {
     else answer(CROSS_SLOT);
   }
 
-  /** Runs a command whose keys a split has put into several slots. The queue keeps its order, so it skips the session's hold. */
+  /** Runs a command whose keys a split has put into several slots. It skips the session's hold, because the held requests wait for it. */
   async runAsUnit(table: TableInfo, request: Request): Promise<RouteOutcome> {
     if (!this.maySpread) return MOVED;
     return sendUnit(this.host, this.queue.pastHold, [{ table, request }], this.client.scriptUser);
@@ -220,7 +220,7 @@ export class SlotRequests implements CommandSender {
     else this.send(table, slot, row, argv, group, done, untilMs);
   }
 
-  /** The command as a group. A script carries its user if that user's rights are limited. */
+  /** The command as a CommandGroup (not a Raft group). A script carries its user if that user's rights are limited. */
   private groupOf(row: CommandRow, argv: Args): CommandGroup {
     const user = row.scripts && this.client.scriptUser(row);
     return user === undefined
@@ -278,7 +278,7 @@ function isUndivided({ slots, starts }: TableInfo): boolean {
   return slots === 1 && starts === undefined;
 }
 
-/** A script that needs a unit over several slots rarely needs one in a single slot, so the two cases are noted apart. */
+/** The script's key in ScriptRoads. Tables of one slot have separate entries, because a script rarely needs a unit there. */
 function nameOfRoad({ slots }: TableInfo, { argv }: Request): string {
   return `${slots === 1 ? 1 : 'n'}${argv[1]!.toString('latin1')}`;
 }

@@ -31,6 +31,7 @@ const CHECK_MS = 5;
 const IN_TRANSACTION = error('ERR Command not allowed inside a transaction');
 
 export class TableCopy implements CopyView {
+  /** The client has announced itself as a Redis replica (REPLCONF listening-port), so SYNC is refused. */
   isReplica = false;
   onlyFunctions = false;
   readonly connections = 1;
@@ -101,7 +102,7 @@ export class TableCopy implements CopyView {
   }
 }
 
-/** Forty hex digits that no value ends in by chance. */
+/** The marker that ends the RDB: forty random hex digits, so that the data won't contain it. */
 function markOf({ random }: Pick<Env, 'random'>): string {
   return Array.from({ length: MARK_WORDS }, () => random.u32().toString(16).padStart(8, '0')).join('');
 }

@@ -5,7 +5,7 @@ import type { ShownCertificate } from '../../rpc/tls-beside.js';
 import { readPemFile } from '../../written-by-people.js';
 import type { NodeConfig } from '../world/config.js';
 
-/** Undefined: clients speak plain text. Throws an Error of one line. */
+/** Undefined: clients speak plain text. Throws an Error with a one-line message. */
 export function clientTls(
   config: Pick<NodeConfig, 'respTlsCertFile' | 'respTlsKeyFile'>,
 ): ShownCertificate | undefined {

@@ -41,7 +41,7 @@ export interface Queued {
   readonly requests: readonly Request[];
   /** The table of each request; may be undefined for a command that needs no keys. */
   readonly tables: readonly (TableInfo | undefined)[];
-  /** Groups of the slots that have its keys, as far as they are known: those of one command may lie in several. */
+  /** The groups that have the transaction's keys, and SEVERAL if one command may need more than one slot. */
   readonly groupIds: ReadonlySet<number | typeof SEVERAL>;
   readonly watched: readonly Watched[];
 }
@@ -57,7 +57,9 @@ export class Transaction {
   groupIds = new Set<number | typeof SEVERAL>();
   private bytes = 0;
   private layoutAtMulti = 0;
+  /** A command was refused after MULTI. */
   private isSpoiled = false;
+  /** A WATCH was refused. */
   private isUnguarded = false;
   watched: Watched[] = [];
 
@@ -98,8 +100,8 @@ export class Transaction {
   }
 
   /**
-   * An EXEC with what it runs, for the slow log: a transaction takes its time as a whole. One of a single command is shown as that
-   * command.
+   * The arguments that the slow log shows for EXEC: its commands, since a transaction is timed as a whole. A transaction of a single
+   * command is shown as that command.
    */
   shown({ argv }: Request): Args {
     const { requests } = this;
@@ -258,7 +260,7 @@ function routeQueued(
     ...(watched.length > 0 && { watched }),
   };
   const [asked] = onKeys;
-  // The table is the one of the first queued command. A later one could hide that a FLUSHDB or DBSIZE has lost half its keys to a split.
+  // Use the table as it was when the first command was queued: with a newer layout, a FLUSHDB or DBSIZE could miss the keys that a split took.
   const meant = asked && meantByGroup(asked.table, groupId!);
   const asUnit = (): Promise<RouteOutcome> => {
     if (asked) host.keysMoved(groupId!, asked.table);

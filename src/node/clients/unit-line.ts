@@ -1,5 +1,5 @@
 /**
- * A connection's commands over several slots, as units (docs/units.md), in the order in which the client sent them.
+ * Runs a connection's commands over several slots as units (docs/units.md), in the order in which the client sent them.
  *
  * Consecutive pipelined commands that wait behind an earlier request run together as one unit, which takes no more round trips than one of them
  * alone.

@@ -58,7 +58,7 @@ export class Users implements UsersView {
     return worked;
   }
 
-  /** Whether the password is right for a user that isn't a table's own. */
+  /** Whether an ACL user may log in with this password. Tables' passwords are checked in access.ts. */
   admits({ isOn, needsNone, passwords }: User, password: Buffer): boolean {
     const shown = createHash('sha256').update(password).digest();
     const isRight = passwords.filter((hash) => timingSafeEqual(Buffer.from(hash, 'hex'), shown)).length > 0;

@@ -1,4 +1,4 @@
-/** Commands that a node sends on its own, and that may run twice: WATCH's tokens, the end of a stream, copies of scripts and libraries. */
+/** Sends a node's own commands, which are safe to repeat: to get WATCH tokens or a stream's last id, or to copy scripts and libraries. */
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args } from '../../commands/command.js';
 import { pause } from '../../env.js';
@@ -13,7 +13,7 @@ export interface Question {
 
 /**
  * Sends the commands that `questionsFor` gives for the table, and returns each with its outcome. If a split or merge has moved some keys, all are
- * asked anew of the table as it is then, until the no-leader timeout ends.
+ * sent again by the table's current layout, until the no-leader timeout ends.
  */
 export async function askSlots(
   queue: SessionQueue,

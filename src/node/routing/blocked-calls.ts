@@ -38,7 +38,7 @@ export class BlockedCalls {
     this.calls.delete(session);
   }
 
-  /** Wakes a session's call, or with an empty `session` all calls that wait in the group. False: the session has no blocked call. */
+  /** Wakes a session's call. An empty `session` makes all calls in the group register again. False: the session has no blocked call. */
   wake(groupId: number, session: string, part: number): boolean {
     if (session === '') {
       this.registerAgain((lost) => lost === groupId);

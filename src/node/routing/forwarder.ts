@@ -1,8 +1,8 @@
 /**
- * Client requests on their way to the node that leads, and the answers on their way back.
+ * Both ends of forwarding: sends clients' requests to the node that leads their slot, and runs and answers those that peers send here.
  *
- * A write that was handed to the transport has, until its reply, an unknown outcome: a broken stream or a passed deadline
- * says `unknown`, never `refused`. A request that the transport would not take is refused: it went nowhere.
+ * A write that was handed to the transport has, until its reply, an unknown outcome: a broken stream or a missed deadline
+ * gives `unknown`, never `refused`. A request that the transport would not take is refused: it went nowhere.
  */
 import type { Env } from '../../env.js';
 import type { MemberId } from '../../raft/message.js';

@@ -1,8 +1,8 @@
 /**
  * KEYS on one slot: SCAN after SCAN, each a read of its own, so that no slot has to look at all its keys in one go.
  *
- * A key that is there all the while is found once: it has one place in the order that is walked. One that comes or goes meanwhile
- * may be found or not.
+ * A key that exists throughout is found exactly once, since its position in the scan order is fixed. A key that is added or deleted
+ * meanwhile may be found or not.
  */
 
 import { words } from '../../bytes.js';
@@ -38,7 +38,7 @@ export function walkKeys(
   next(isByRange ? fromName('') : Buffer.from('0'));
 }
 
-// Walks through all keys (KEYS), one at a time for all clients of a node: each reads the whole table, and holds all that it finds.
+// A node runs one KEYS walk at a time, because each reads the whole table and keeps all that it finds in memory.
 //
 // Clients that wait for the same walk share its reply. It begins after all of them have asked, so it meets every key that
 // was there when each of them did.

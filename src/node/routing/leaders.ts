@@ -1,8 +1,8 @@
 /**
  * The leader of each group, as far as this node knows it: from its own replicas, from refusals, or by asking a member.
  *
- * Knowledge is (leader, term) and only moves to higher terms; a leader that refused or went silent is forgotten until
- * a node names it again. Wrong knowledge costs a refusal, never a wrong answer: requests carry the term.
+ * An entry is (leader, term) and only moves to higher terms; a leader that refused or went silent is forgotten until
+ * a node names it again. A stale entry costs a refusal, never a wrong answer: requests carry the term.
  * A report of "no leader in this term" expires: it may come from a removed member, whose term is higher than the group's.
  */
 import type { Env, Timer } from '../../env.js';
@@ -82,7 +82,7 @@ export class Leaders {
     const waiting = this.waiting.get(groupId) ?? new Set();
     waiting.add(wake);
     this.waiting.set(groupId, waiting);
-    // At once the first time; a member that keeps naming a dead leader must not make us spin.
+    // Ask at once, but at most every ASK_EVERY_MS: a member that keeps naming a dead leader must not cause a busy loop.
     this.askSoon(Math.max(0, this.askedAtMs + ASK_EVERY_MS - this.env.monotonicMs()));
   }
 

@@ -70,7 +70,7 @@ export class Outstanding {
     this.sweepLater();
   }
 
-  /** The peer has answered, or the request never got there. */
+  /** Ends a request that the peer has answered, or that could not be sent. */
   settle(requestId: number, outcome: ForwardOutcome): void {
     const attempt = this.requests.get(requestId);
     if (attempt === undefined) return;
@@ -84,7 +84,7 @@ export class Outstanding {
     }
   }
 
-  /** Decoded as it comes, so that the last part finds little left to do. */
+  /** Decodes each part of a large reply on arrival, so that little work is left for the last. */
   takePart(requestId: number, bytes: Buffer): void {
     const attempt = this.requests.get(requestId);
     if (attempt === undefined) return;
@@ -97,7 +97,7 @@ export class Outstanding {
   /** Decodes the last, or only, part of a reply. */
   decode(requestId: number, bytes: Buffer): Reply {
     const parts = this.parts.get(requestId);
-    // Errors are short, and come whole.
+    // A reply in parts needs no `recognized`: errors are short, and come whole.
     if (parts !== undefined) return parts.next(bytes) ?? tooShort();
     const decoder = this.decoder ?? new ReplyDecoder();
     // Keep the decoder only if it ends cleanly: after malformed input it can't be reused.

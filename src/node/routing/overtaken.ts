@@ -1,5 +1,5 @@
 /**
- * Finds the requests that must not be retried, because newer ones of their session have run that may touch the same keys. Pure.
+ * Finds the requests that must not be retried, because newer requests of their session, which may touch the same keys, have run.
  *
  * A slot that was split refuses requests for keys that it no longer has, and goes on with the rest of a pipeline. A refused request may still run
  * at the other slot, as long as only requests for other keys have overtaken it.

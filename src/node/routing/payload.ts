@@ -1,5 +1,5 @@
 /**
- * What a node asks of the leader of a slot's group, and how it is written between nodes: as a list of commands, like a group in the log
+ * What a node asks of the leader of a slot's group, and how it is written between nodes: as a list of commands, like a command group in the log
  * (slot/model/group-codec.ts). The commands of a client that has watched keys of the slot are preceded by
  *
  *     WATCH token key ...        one for each WATCH
@@ -8,10 +8,10 @@
  *
  *     unit                       this name and the next two begin with a zero byte
  *     watched groupId token key ...
- *     table tableId              of what follows, up to the next
+ *     table tableId              the table of the commands that follow, up to the next `table`
  *     the commands
  *
- * Version 859279b uses the same encoding.
+ * The older release 859279b uses the same encoding.
  */
 import { FormatError } from '../../bytes.js';
 import type { CommandGroup, Group, WatchedKeys } from '../../slot/model/group.js';

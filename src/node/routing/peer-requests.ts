@@ -1,8 +1,8 @@
 /**
  * Queues the requests that peers forward to this node's slots, and runs them in arrival order, as many as a turn of the event loop has time for.
  *
- * A peer with too many large replies unsent must wait until some have drained; other peers go on. So do that peer's writes, whose replies are
- * short, unless a read of the same session is queued before them.
+ * While too many large replies to a peer are unsent, its reads wait. Other peers are still served, and so are that peer's writes, whose replies
+ * are short, unless a read of the same session is queued before them.
  */
 import { invariant } from '../../assert.js';
 import { Queue } from '../../queue.js';
@@ -77,6 +77,7 @@ export class PeerRequests<Request extends SessionRequest> {
 /** One peer's waiting requests. Invariant: the requests of a session leave in the order in which they came. */
 class PeerQueue<Request extends SessionRequest> {
   private readonly writes = new Queue<Waiting<Request>>();
+  /** Reads, and the writes that must stay behind a read of their session. */
   private readonly others = new Queue<Waiting<Request>>();
   /** Number of requests that each session has in `others`. */
   private readonly sessions = new Map<string, number>();

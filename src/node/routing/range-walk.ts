@@ -1,4 +1,4 @@
-/** TALUS.RANGE on a table of many slots: one after the other, in the order that is asked for, until the page is full. */
+/** TALUS.RANGE on a table of many slots: reads one slot after the other, in the requested direction, until the page is full. */
 
 import { words } from '../../bytes.js';
 import type { Args } from '../../commands/command.js';

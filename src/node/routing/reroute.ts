@@ -93,7 +93,7 @@ function sendAlong({ env, settings }: Router, { command, table, plan }: Replanne
   }
 }
 
-/** The plan of a command without keys for this interval alone. */
+/** Plans a command without keys for `own` alone: the interval of the slot that has refused it. */
 function planWithin(table: TableInfo, own: Interval, request: Request): Plan {
   const plan = planOf(request, table);
   if (plan.kind === 'range') return { ...plan, interval: overlapOf(plan.interval, own) };

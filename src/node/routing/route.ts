@@ -30,9 +30,9 @@ export interface RouteRequest {
   readonly meant?: Interval | undefined;
   /** With this the request follows its keys when a split or merge has moved them. Without it or `asUnit` the outcome is `MOVED`. */
   readonly command?: RoutedCommand;
-  /** How a transaction follows its keys. It is called in the request's turn, and must send past the session's hold. */
+  /** How a transaction follows its keys. It is called when the request is next to be rerouted, and must send through `pastHold`. */
   readonly asUnit?: () => Promise<RouteOutcome>;
-  /** The request skips its session's hold, because the held requests wait for it: for example one that stands for a rerouted command. */
+  /** The request skips its session's hold, because the held requests wait for it, as they do for the stand-in of a rerouted command. */
   readonly skipsHold?: boolean;
   /**
    * Takes the outcome. For a command on one slot, `SlotRequests.runOnOne` (clients/slot-requests.ts) turns it into the client's reply.
@@ -52,7 +52,7 @@ export interface RoutedCommand {
   readonly untilMs: number | undefined;
 }
 
-/** Makes the requests for a rerouted command (clients/slot-requests.ts). Both ways skip the session's hold. */
+/** Makes the requests for a rerouted command (clients/slot-requests.ts). Both methods skip the session's hold. */
 export interface CommandSender {
   route(
     table: TableInfo,

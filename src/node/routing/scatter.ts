@@ -1,9 +1,9 @@
 /**
- * A command over several slots: cut into one part a slot, and the parts' replies put together, as the row's policy says
+ * Splits a command over several slots into one part for each slot, and merges the parts' replies, as the command's policy says
  * (Redis' command tips, request_policy and response_policy).
  *
- * The parts run at their own moments: what is atomic is a slot. If any part may have happened, the whole may not be called
- * undone: then a refusal elsewhere turns the answer into "unknown".
+ * Each part is atomic, but the whole is not. If one part of a write is refused while another may have run, the outcome of the whole
+ * is "unknown", not "refused".
  */
 import { invariant } from '../../assert.js';
 import type { TableInfo } from '../../cluster/topology.js';
@@ -215,7 +215,7 @@ function oneOf(replies: readonly Reply[], random: Random): Reply {
   return found[random.below(Math.max(1, found.length))] ?? NULL;
 }
 
-/** All items, each in its key's place. */
+/** The items of all replies, in the order of the command's keys. */
 function inPlaces(plan: Plan & { kind: 'parts' }, replies: readonly Reply[]): Reply[] {
   const lists = replies.map((reply) => (reply.kind === 'array' ? reply.items : []));
   const placed: Reply[] = new Array(plan.keyCount);

@@ -20,7 +20,7 @@ export interface UnitCommand {
   readonly request: Request;
 }
 
-/** The user whose rights a script has; undefined where they are not limited, and for other commands. */
+/** The user whose rights a script runs with; undefined if they are unlimited, or the command is no script. */
 export type ScriptUserOf = (row: CommandRow) => ScriptUser | undefined;
 
 /** Attempts at a read-only unit whose reply is lost. Retrying is safe, since it changes nothing. */

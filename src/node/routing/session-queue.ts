@@ -6,16 +6,16 @@
  *                ▲              ├─▶ moved ──▶ rerouting ──▶ rerouted ──▶ answered
  *                └─── retry ◀───┘
  *
- * Each group has a lane. Several requests of a lane may be in flight to one (leader, term), because the stream to it keeps their order; none goes
+ * Each group has a queue, its lane. Several of its requests may be in flight to one (leader, term), because the stream keeps their order; none goes
  * to another leader until all of those have ended. A definite "not the leader" is retried for a while, in the original order. A write of unknown
  * outcome is reported as such and never retried. A read changes nothing, so it is retried, and in the end reported as refused. A retry that would
  * run out of order is refused instead (overtaken.ts).
  *
  * A split or merge moves keys to another lane. Commands that a slot refused for that reason follow their keys in order, as new requests
- * (reroute.ts), and the session's later requests are held until those are answered.
+ * called stand-ins (reroute.ts), and the session's later requests are held until those are answered.
  *
  * Time in the queue counts toward no timeout: the reply timeout starts when a request is sent, the no-leader timeout when no leader is known or
- * one refuses. The queue's length is bounded by what its connection takes up (`requestsInFlightMax`, resp/limits.ts).
+ * one refuses. The queue's length is bounded by the connection's limit (`requestsInFlightMax`, resp/limits.ts).
  */
 
 import { invariant } from '../../assert.js';
@@ -95,7 +95,7 @@ export class SessionQueue {
     execute: (groupId, request) => this.execute(groupId, { ...request, skipsHold: true }),
     whenAnswered: (run) => run(),
   };
-  /** Requests are numbered as they arrive, for barriers, and again as they enter their lanes, where what skips the hold comes earlier. */
+  /** `arrivals` numbers requests as they arrive, for barriers; `sequence` as they enter a lane, where those that skip the hold come first. */
   private arrivals = 0;
   private sequence = 0;
   private unanswered = 0;
@@ -115,7 +115,7 @@ export class SessionQueue {
   /** Number of requests that stand for rerouted ones, and are neither answered nor being rerouted themselves. */
   private standIns = 0;
 
-  /** `name`, by which slots' leaders know the session, must be unique in the cluster and through restarts. */
+  /** `name`, by which slots' leaders know the session, must be unique in the cluster and across restarts. */
   constructor(
     readonly router: Router,
     public name: string,
@@ -130,7 +130,7 @@ export class SessionQueue {
     this.name = nameOfReader(this.reader, this.name);
   }
 
-  /** A lone command that doesn't say which keys it is meant for is meant for those that the group has in this node's topology. */
+  /** Sends a request, trying `readNow` first. For a lone command `meant` defaults to the group's interval in this node's topology. */
   execute(groupId: number, request: RouteRequest): void {
     const { kind, waits, group } = request;
     const meant =
@@ -269,7 +269,7 @@ export class SessionQueue {
     else forwarder.send(leader.nodeId, lane.groupId, leader.term, request);
   }
 
-  /** Ends an attempt at a slot of this node, which knows the leader if it is another node. */
+  /** Ends an attempt at a local replica. A refusal gets the leader that this replica knows, as a peer's refusal would. */
   endedHere(request: QueuedRequest, outcome: Outcome<Reply>): void {
     if (outcome.kind !== 'refused') return this.ended(request, outcome);
     this.ended(request, { ...outcome, leader: this.router.local.leadership(request.groupId) });
@@ -279,7 +279,7 @@ export class SessionQueue {
   ended(request: QueuedRequest, outcome: ForwardOutcome): void {
     const { lane, state, sequence } = request;
     invariant(state === 'sent' && lane !== undefined, 'an attempt ended twice', { state, sequence });
-    // News of a leader may wake this very lane. The request still counts as in flight then, so that no later one can pass it.
+    // News of a leader may wake this very lane. The request still counts as in flight then, so that no later one can overtake it.
     if (outcome.kind !== 'done') this.reportLeader(request, outcome);
     lane.inFlight--;
     if (request.here) {
@@ -376,14 +376,14 @@ export class SessionQueue {
     const { rerouting } = this;
     request.enter('rerouting');
     if (request.isStandIn) {
-      // It goes before those that have moved only once, which are newer. If it still counted, it and a unit could wait for each other.
+      // A stand-in that moved again goes before the newer requests that moved once. If it stayed in `standIns`, it could deadlock with a unit.
       this.standIns--;
       rerouting.splice(rerouting.filter(({ isStandIn }) => isStandIn).length, 0, request);
     } else rerouting.push(request);
     this.reroute();
   }
 
-  /** Sends commands after their keys. A transaction, or a command whose keys were parted, runs as a unit, after the earlier ones and before the later. */
+  /** Sends commands to their keys' new slots, in order. A transaction, or a command whose keys were split up, runs alone, as a unit. */
   private reroute(hasPaused = false): void {
     if (this.isReroutingBusy) return;
     this.isReroutingBusy = true;
@@ -415,7 +415,7 @@ export class SessionQueue {
   private answer(request: QueuedRequest, outcome: RouteOutcome): void {
     const wasRerouted = request.state === 'rerouted';
     request.enter('answered');
-    // A rerouted write stands in another group's log, where its stand-in has recorded it.
+    // A rerouted write is in another group's log, and its stand-in has recorded that position.
     if (outcome.kind === 'done' && outcome.at !== undefined && !wasRerouted)
       this.wrote(request.groupId, outcome.at);
     request.followed?.ended(outcome.kind);

@@ -1,7 +1,7 @@
 /**
  * WAIT: how many other members have a connection's last writes on their disks, asked of the leader of each group that it wrote to.
  *
- * A leader holds the question until there are enough, for a second at most: so a closed connection or a change of leader is
+ * A leader holds the question until enough members have the write, for a second at most: so a closed connection or a change of leader is
  * noticed within that time, however long the client waits. Over several groups the lowest count is the answer. If a write was lost with its
  * leader, no replica will ever have it, and the wait ends at once.
  */
@@ -25,7 +25,7 @@ export interface WaitsParts {
 
 export interface WaitGoal {
   readonly needed: number;
-  /** Infinity: until there are enough, or the connection is gone. */
+  /** Infinity: wait until enough members have the writes, or the connection closes. */
   readonly timeoutMs: number;
   /** Whether the client's connection has closed. */
   isGone(): boolean;

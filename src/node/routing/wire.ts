@@ -3,24 +3,24 @@
  * removed a member, and for how many members have an entry on disk (WAIT).
  *
  *   request  u8 version (1) | u8 kind | varint requestId | varint groupId | ...
- *     execute  varint expectedTerm | varint remainingMs | text session | u8 read/write | u8 form | commands | of form 3: varint part
- *              form: 0 lone, 1 atomic, 2 lone and its reply may come in parts, 3 likewise and its client waits if there is nothing for it;
- *              16 more: 24 bytes follow at the end, a trace that it belongs to (measures/tracer.ts); 32 more: before that the interval of
- *              keys that it is meant for (slot/model/position.ts)
+ *     execute  varint expectedTerm | varint remainingMs | text session | u8 read/write | u8 form | commands | if form 3: varint part
+ *              form: 0 lone, 1 atomic, 2 lone and its reply may come in parts, 3 like 2 for a blocking command
+ *              flag 32 in form: the interval of keys that the request is meant for follows (slot/model/position.ts)
+ *              flag 16 in form: 24 bytes of trace context come last (measures/tracer.ts)
  *     leader   nothing more
- *     standing varint memberId | varint term, the member's own
+ *     removalProof  varint memberId | varint term, the member's own
  *     acks     varint index | varint term, of an entry | varint needed | varint remainingMs
- *     leave    text session | varint part: of a client that waits no more
+ *     leave    text session | varint part: a blocked client has stopped waiting
  *   reply    u8 version (1) | u8 kind | varint requestId | ...
- *     part     bytes: of the only reply to a request, more of which is to come; `done` brings the last
- *     done     varint replies | each: bytes, RESP3 | of a write: varint index | varint term, its place in the log
+ *     part     bytes: a piece of a request's single, large reply; `done` brings the last piece
+ *     done     varint replies | each: bytes, RESP3 | for a write: varint index | varint term of its log entry
  *     refused  u8 why | varint leaderNodeId | varint term
  *     unknown  nothing more
  *     leader   varint leaderNodeId | varint term
- *     standing u8 verdict | varint term
+ *     removalProof  u8 verdict | varint term
  *     acks     varint count | u8 lost
- *     woken    varint groupId | text session | varint part: there is something for a client that waits; without a session: all that wait
- *              there from this node are to ask again. It answers no request: requestId is 0
+ *     woken    varint groupId | text session | varint part: a blocked client may now succeed; with an empty session, all of the receiver's
+ *              clients blocked in that group must register again. It answers no request: requestId is 0
  *
  * A request is executed where it arrives or refused: it is never forwarded again, so hops are bounded by construction.
  */
@@ -310,8 +310,8 @@ function open(bytes: Buffer): ByteReader {
   return input;
 }
 
-// Errors that decide what the client's node does next (resp/reply.ts, ErrorKind). Between nodes an error travels as text only, which version
-// 859279b compares; this is the one place that restores its kind.
+// Errors that decide what the client's node does next (resp/reply.ts, ErrorKind). Between nodes an error travels as text only, because
+// release 859279b compares the text; this is the one place that restores its kind.
 
 const KINDS: ReadonlyMap<string, ErrorKind> = new Map([
   [FOREIGN_KEYS, 'foreignKeys'],
@@ -325,7 +325,7 @@ export function recognized(reply: Reply): Reply {
   return why === undefined || reply.kind !== 'error' ? reply : error(reply.text, why);
 }
 
-// The name of a session that uses client tracking: `@`, its node's id, a colon, and its former name. Leaders of version 859279b have only this
+// The name of a session that uses client tracking: `@`, its node's id, a colon, and its former name. Leaders of release 859279b have only this
 // name to find the node that must get invalidations, so it is used between nodes; inside a node the field `reader` carries the id.
 
 export function nameOfReader(nodeId: number, name: string): string {

@@ -1,5 +1,5 @@
 /**
- * Cleans up after units that no node drives any more, because their leader is gone or a message was lost.
+ * Cleans up after units that no node drives any more, because their home's leader has changed or a message was lost.
  *
  * A home's leader finishes the units that its log shows as committed. The leader of any slot with an old lock asks the unit's home: if neither
  * the home's log nor its leader's memory knows the unit, it can never commit, and the lock is released. A home releases its own locks in the same

@@ -1,8 +1,8 @@
 /**
  * One unit that only reads, over several slots, without locks and without an entry in any log (docs/units.md).
  *
- * The run reads each slot's keys at a different moment, and then asks each slot whether they are unchanged. If they are, all values held at one
- * moment: after the last read, and before the first check. A read that ran alone, after all others, needs no check: it is itself that moment.
+ * The run reads each slot's keys at a different moment, and then asks each slot whether they are unchanged. If so, all values were current at one
+ * moment: after the last read, and before the first check. A read that ran alone, after all others, needs no check: its own time is that moment.
  */
 import { error, type Reply } from '../../resp/reply.js';
 import { stepGroup } from '../../slot/model/group.js';

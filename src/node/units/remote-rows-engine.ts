@@ -26,10 +26,10 @@ export interface RemoteRowsHost {
 
 /** Keys must be locked before the run can go on. */
 export class LockFirst extends Error {}
-/** A slot's leader had no answer. */
+/** A slot's leader did not return the rows. */
 export class RowsUnknown extends Error {}
 
-/** Rows in one request: a slot serves others between two. */
+/** Rows in one request. The slot can serve other clients between two requests. */
 const ASKED_AT_ONCE = 256;
 
 interface Missing {
@@ -112,7 +112,7 @@ export class RemoteRowsEngine implements Engine {
     return false;
   }
 
-  /** One read a slot, or several where there is much to read. */
+  /** Sends one read to each slot, or several if many of its rows are missing. */
   private fetchAll(
     missing: readonly Missing[],
     unit: string | undefined,

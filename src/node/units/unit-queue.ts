@@ -25,7 +25,7 @@ export class UnitQueue<One extends QueuedUnit> {
   private line: One[] = [];
 
   constructor(
-    /** Resolves when their keys are free again. */
+    /** Runs a batch, and resolves when its keys are free again. */
     private readonly run: (units: readonly One[]) => Promise<void>,
   ) {}
 
@@ -71,7 +71,7 @@ function isInTheWay<Owner>(table: LockTable<Owner>, { locks }: QueuedUnit): bool
   return false;
 }
 
-/** One lock for all groups: each key with its group in front. */
+/** Merges the locks of all groups into one, prefixing each key with its group id. */
 function flat(locks: LocksByGroup): Lock {
   const all = [...locks].flatMap(([groupId, lock]) =>
     [...lock].map(([name, mode]): [string, LockMode] => [`${groupId}/${name}`, mode]),

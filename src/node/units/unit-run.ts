@@ -33,7 +33,7 @@ export interface UnitRunParts {
   readonly unit: Unit;
   /** The keys that it has declared. */
   readonly locks: LocksByGroup;
-  /** Monotonic. */
+  /** On the monotonic clock. */
   readonly deadlineMs: number;
   /** Slot time of the home. */
   nowMs(): number;
@@ -161,7 +161,7 @@ export class UnitRun {
     const { groups } = this.locks;
     invariant(groups.includes(home), 'a unit commits without a lock in its home', { id, home, groups });
     const lost = [...effects.keys()].filter((groupId) => !groups.includes(groupId));
-    // A change in a slot that the unit has not locked would be missing beside the rest of it.
+    // Effects go only to locked slots, so a change in any other would be lost while the rest commits.
     invariant(lost.length === 0, 'a unit changed keys of slots that it has not locked', { id, lost });
     const effectsOf = (groupId: number): Buffer => effects.get(groupId) ?? NO_EFFECTS;
     const others = groups

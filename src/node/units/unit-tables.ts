@@ -1,8 +1,8 @@
 /**
- * The tables that a unit names, databases to Redis, each with the rows that the unit has read there.
+ * The tables (Redis' databases) that a unit uses, each with the rows that the unit has read there.
  *
  * A key belongs to its table: the same name may be in several. A command runs on the transaction of its own table; what it does to another
- * one, as MOVE does, goes to that table's transaction. All of them are one run, and are committed together.
+ * one, as MOVE does, goes to that table's transaction. The transactions of one run are committed together.
  */
 import { invariant } from '../../assert.js';
 import type { TableInfo } from '../../cluster/topology.js';

@@ -1,8 +1,8 @@
 /**
  * The transaction that a unit runs on: keys of several slots as if they were in one slot.
  *
- * It is never published; its changes go to the slots that own the keys. So what a key holds must lie where the key does: a value
- * that is moved to a key of another slot, or table, gets pages of its own there.
+ * It is never applied to a local state; its changes go to the slots that own the keys. A value's pages must lie in the slot of its key,
+ * so a value that is moved to a key of another slot or table is copied to new pages there.
  */
 import { CommandError } from '../../commands/command.js';
 import type { Position } from '../../slot/model/position.js';
@@ -22,7 +22,7 @@ import { RangeCache } from '../../slot/state/ranges.js';
 import type { SlotState } from '../../slot/state/state.js';
 import { WriteTxn } from '../../slot/state/write-txn.js';
 
-/** Generations that begin here belong to no entry yet (slot/state/remote-rows.ts). */
+/** The log index of generations that a unit creates: they belong to no entry yet (slot/state/remote-rows.ts). */
 const NO_ENTRY = 0;
 /** The error of a command that can't run on parts of several slots, because it needs all of the table. */
 export const WHOLE_TABLE =

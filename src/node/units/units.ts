@@ -73,6 +73,7 @@ const READS_MAX = 3;
 const UNITS_MAX = 4096;
 const NOT_LEADER = { kind: 'refused', why: 'notLeader' } as const;
 const TIMED_OUT = { kind: 'refused', why: 'timeout' } as const;
+/** The reply to `isOpen` for a unit that may still commit. */
 const MAY_YET_BE = integer(1);
 
 export class Units implements UnitDriver {
@@ -80,7 +81,7 @@ export class Units implements UnitDriver {
   private readonly underWay = new Set<string>();
   /** Key: the home's group. */
   private readonly homes = new Map<number, Home>();
-  /** Remembers which commands and scripts that may write turned out to do so. */
+  /** Remembers which commands and scripts wrote when they were tried as reads. */
   private readonly trials = new Trials();
   private readonly finisher: Finisher;
   private readonly orphans: OrphanLocks;
@@ -156,8 +157,8 @@ export class Units implements UnitDriver {
   }
 
   /**
-   * Names under which it is remembered whether the unit's commands that may write do so. undefined: the unit writes, or depends on keys that it
-   * has watched, so it isn't tried as a read.
+   * The names in `trials` of the unit's commands that may or may not write, such as scripts. undefined: the unit isn't tried as a read,
+   * because it writes, is expected to, or has watched keys.
    */
   private trialsOf({ watched, commands }: Unit, topology: TopologyView): readonly string[] | undefined {
     if (watched.length > 0 || topology.featureLevel < UNLOGGED_READS_LEVEL) return undefined;
@@ -238,7 +239,7 @@ export class Units implements UnitDriver {
   }
 
   /**
-   * Resolves when it is known whether the unit was done, or when its client has waited long enough for that.
+   * Resolves when the unit's outcome is known, or with `unknown` if its commit takes longer than the request timeout.
    *
    * Locks and effects use one topology: a change to a key that was locked in one slot and assigned to another would be lost.
    */

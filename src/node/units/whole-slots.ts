@@ -2,7 +2,7 @@
  * Reads key counts and key names of whole slots for a unit. For KEYS, SCAN, DBSIZE, RANDOMKEY and FLUSHDB over several slots.
  *
  * No slot is locked for it. Each reply carries a version mark, and once the unit has all its locks each slot is asked whether it has changed
- * since. If slots keep changing, they are asked to hold other writes for a moment.
+ * since. If slots keep changing, they are asked to delay other writes for a moment.
  */
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Reply } from '../../resp/reply.js';
@@ -19,7 +19,7 @@ export class SlotsChanged extends Error {}
 
 /** Key names asked for in one request, unless the walk wants more. */
 const NAMES_AT_ONCE = 10_000;
-/** The longest that a slot holds other writes. */
+/** The longest that a slot delays other writes. */
 const HOLD_MS = 100;
 const POSITIONS_PER_HASH = 4294967296;
 
@@ -32,7 +32,7 @@ export class WholeSlots {
     private readonly unit: string | undefined,
     /** Sends a step to the group's leader, and resolves to its reply. */
     private readonly read: (groupId: number, step: Step) => Promise<Reply>,
-    /** Whether slots are asked to hold other writes, because earlier runs did not succeed without that. */
+    /** Whether slots are asked to delay other writes, because earlier runs did not succeed without that. */
     private readonly isHolding: boolean,
   ) {}
 

@@ -26,7 +26,7 @@ import type { SessionQueue } from '../../routing/session-queue.js';
 const UNBLOCKED = error('UNBLOCKED client unblocked via CLIENT UNBLOCK');
 /** The longest delay that a timer accepts. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
-/** Pause before a retry. It is short, since the lane has already waited for a missing leader. */
+/** Pause before a retry. It is short, since the SessionQueue has already waited for a missing leader. */
 const RETRY_MS = 50;
 /** Transient refusals: the command had no effect, and is retried. */
 const PASSING: ReadonlySet<string> = new Set(['noLeader', 'notLeader', 'timeout']);
@@ -62,6 +62,7 @@ interface OpenPart extends CallPart {
   leaderNodeId: NodeId | undefined;
   /** What to send next: the command, or `probe`, a read that asks whether it would succeed and so never has an unknown outcome. */
   next: 'command' | 'probe' | undefined;
+  /** Whether a leader has answered this part at least once. */
   isKnown: boolean;
 }
 
@@ -69,6 +70,7 @@ export class BlockedCall implements Blocked {
   private parts: readonly OpenPart[];
   private underWay: OpenPart | undefined;
   private isOver = false;
+  /** The client's timeout has passed. */
   private isLate = false;
   private timer: Timer | undefined;
   private retry: Timer | undefined;

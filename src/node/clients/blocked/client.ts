@@ -47,6 +47,7 @@ export class BlockedClient {
     return true;
   }
 
+  /** Resolves arguments that mean "from now on" (`$` of XREAD) once before waiting, so that they don't change with each retry. */
   private async waitFromNow(
     request: Request,
     keys: readonly Buffer[],

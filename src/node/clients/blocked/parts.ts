@@ -19,7 +19,7 @@ export function partsOf({ row, argv, keys }: Request, table: TableInfo): readonl
   return runs.map(({ groupId, places }) => ({ groupId, argv: forKeys(argv, places) }));
 }
 
-/** The only part of a command that waits at its first key. */
+/** The single part of a command that needs several slots at once: it waits in its first key's slot. */
 export function firstPart({ argv, keys }: Request, table: TableInfo): readonly CallPart[] {
   return [{ groupId: groupOfKey(table, keys[0]!), argv }];
 }
