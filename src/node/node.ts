@@ -2,8 +2,8 @@
  * A node: creates its parts and connects them. No other file knows all of them.
  *
  * Clock, disk, network and randomness come in through NodeWorld, so that a whole node runs in the simulator as it runs in a process. A node
- * opens its disk, gets an identity from PM (saved before anything else happens), connects to its peers, and follows the topology. The topology is saved
- * too: a node that has an identity serves without PM.
+ * opens its disk, gets an identity from PM (saved before anything else happens), connects to its peers, and follows the topology. The topology is
+ * saved too: a node that has an identity serves without PM.
  */
 import { invariant } from '../assert.js';
 import type { PlacementClient, TableInfo, Topology } from '../cluster/topology.js';
@@ -83,6 +83,7 @@ export class Node implements SessionHost {
   /** The placement manager's slot, for the manager that this node carries. */
   readonly manager: ManagerReplica;
   readonly users = new Users(this);
+  /** A random id of this start of the node; not a member's incarnation. */
   readonly incarnation: string;
   readonly scripts = new SharedScripts(() => new SessionQueue(this.router, `${this.incarnation}:scripts`));
   private identity: Identity | undefined;
@@ -274,7 +275,7 @@ export class Node implements SessionHost {
   /** Hands leaderships over to other nodes, for at most `timeoutMs`. */
   async resign(timeoutMs: number): Promise<void> {
     this.stopping = true;
-    // Now, because other nodes that stop would hand their leaderships over to this one.
+    // Announce the stop at once, or other stopping nodes would hand their leaderships over to this one.
     this.sendHeartbeat();
     // PM would give leaderships to a node that has none, but not to one that has closed its session.
     await this.placement?.close();
@@ -369,7 +370,7 @@ export class Node implements SessionHost {
     this.outbox = new Outbox(transport, this.receivers.codec);
   }
 
-  /** Starts a new placement manager here from the given topology, after the former one was lost or has left its home. Rejects unless its epoch is the newest. */
+  /** Starts a new placement manager here from `topology`, after the former one's metadata was lost or moved. Rejects unless the epoch is newer. */
   async beginManager(topology: Topology): Promise<void> {
     const { clusterId, epoch } = topology;
     if (clusterId !== this.clusterId) throw new Error(`the node belongs to cluster ${this.clusterId}`);
@@ -439,12 +440,13 @@ export class Node implements SessionHost {
     this.carrierChanged(peer, false);
   }
 
+  /** Tells the placement client that a peer which carries the manager has failed or is back. */
   private carrierChanged(peer: NodeId, isGone: boolean): void {
     const address = this.manager.groupId === undefined ? undefined : this.topologyView.managerAddress(peer);
     if (address !== undefined) this.placement?.carrierChanged?.(address, isGone);
   }
 
-  /** Sends a heartbeat to every peer. `busyMs`: none will follow for so long. */
+  /** Sends a heartbeat to every peer. `busyMs` announces a long command, during which no heartbeat follows. */
   sendHeartbeat(busyMs = 0): void {
     const word = this.heartbeats.next(this.stopping, busyMs);
     for (const { nodeId } of this.topologyView.topology.nodes) {

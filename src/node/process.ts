@@ -90,7 +90,7 @@ export async function runNode(
   for (const note of [...notes, ...(await bootstrapNotes(config))]) env.log.warn(note);
   warnOfSettings(config, env);
   const fatal = (why: unknown): void => {
-    // Only writes that are given up because the process stops fail in this way; they are in the binlog, or were not acknowledged.
+    // A write that waits for disk space throws this only when the process stops. Its data is in the binlog, or was not acknowledged.
     if (why instanceof DiskFull) return env.log.warn('stopped before there was room on the disk', {});
     // Everything acknowledged is on disk; to go on with a broken invariant could lose it.
     if (isDamage(why)) suspectEngine(config.dataDir);
@@ -276,7 +276,7 @@ class NodeProcess {
     return new SpanSender(this.env, { endpoint, perThousand, nodeName: name });
   }
 
-  /** Wraps the engine, so that it waits for room on a full disk and is then reopened. A renewed engine is reopened, not renewed again. */
+  /** Wraps the engine, so that on a full disk it waits for room and is then reopened. `renewEngine` replaces it once; later it only reopens. */
   private steadyEngine(): EngineFolder {
     const { config, disk, env } = this;
     const folder = disk.engine(env, this.fatal);

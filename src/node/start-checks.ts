@@ -34,7 +34,10 @@ export async function requireFreePorts(config: NodeConfig): Promise<void> {
   }
 }
 
-/** Rejects when another process has the engine open. It may run in another container with the same volume, where its sockets and pids can't be seen; its writes would look like damage. */
+/**
+ * Rejects when another process has the engine open: its writes would look like damage. That process may run in another container with the same
+ * volume, so that neither its sockets nor its pid can be seen.
+ */
 export async function requireFreeEngine({ dataDir }: NodeConfig): Promise<void> {
   const engine = join(dataDir, 'engine');
   if (await isLevelHeld(engine))

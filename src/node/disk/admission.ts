@@ -59,7 +59,7 @@ export async function admitDataFolder(config: NodeConfig, address: NodeAddress):
   const registration = await readJson<{ readonly key: string }>(files, REGISTRATION_FILE);
   const asker = { addresses: pm, security: securityOf(config), env: systemEnv(silentLog) };
   const registrationKey = registration?.key ?? '';
-  // The same feature level as in the node's own registration: without it the whole cluster would fall back to level 1 until then.
+  // Send the feature level here too: without it the whole cluster would fall back to level 1 until the node registers.
   const asked = { registrationKey, ...identity, address, boot, featureLevel: FEATURE_LEVEL };
   const why = await placementRefusal(asker, asked);
   if (why === undefined) return facts;

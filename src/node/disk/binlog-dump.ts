@@ -1,6 +1,6 @@
 /**
- * A binlog's frames as people read them: one line a frame, and one an entry, as text or as JSON. Keys and values are shown as they
- * are where they are plain text; every other byte as `\xNN`, so that nothing is lost and no terminal is confused.
+ * Formats a binlog's frames for `talus binlog`, as text or JSON: one line for each log entry, and for each other frame. In keys and values
+ * plain text stays, and every other byte becomes `\xNN`, so that nothing is lost and no terminal is confused.
  */
 import { FormatError } from '../../bytes.js';
 import { decodeMembershipStep } from '../../raft/membership.js';

@@ -49,7 +49,7 @@ export async function bootstrap(config: NodeConfig, stopped: Promise<void>): Pro
   }
 }
 
-/** A line for the log where the folder's cluster has a PM process, which settings for nodes that found a cluster together don't name. */
+/** A warning for the log if `bootstrap` is set, but the folder's cluster has a separate PM process, which `pm` then doesn't name. */
 export async function bootstrapNotes({ bootstrap, dataDir }: NodeConfig): Promise<readonly string[]> {
   const topology = bootstrap ? await readJson<Topology>(nodeFiles(dataDir), TOPOLOGY_FILE) : undefined;
   if (topology === undefined || topology.tables.some(isManagerTable)) return [];

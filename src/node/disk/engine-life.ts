@@ -1,7 +1,7 @@
 /**
  * The engine of a node process: opened when its folder is intact, replaced when it isn't, and checked while it runs.
  *
- * The tables of a large engine are checked after it has opened: slowly, one after the other, each once. Tables that this process wrote are not
+ * A large engine's tables (LevelDB's files) are checked after it has opened: slowly, in turn, each once. Tables that this process wrote are not
  * checked. A damaged block stops the process. Its next start checks everything and puts the engine aside, and every replica is rebuilt.
  */
 import { writeFileSync } from 'node:fs';

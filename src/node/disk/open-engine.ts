@@ -1,9 +1,9 @@
 /**
  * Opens a node's engine, or puts it aside and makes an empty one.
  *
- * An engine with any damage is given up as a whole: LevelDB would keep a bad block, and fail at its next compaction. The replicas need no
- * record of it: an empty engine holds no state, so the binlog finds those replicas damaged whose log no longer reaches back to its beginning, and
- * replays the others.
+ * An engine with any damage is given up as a whole: LevelDB would keep a bad block, and fail at its next compaction. The loss needs no
+ * record: with an empty engine, a replica whose log is still complete is replayed, and the binlog's recovery reports any other as
+ * damaged.
  * A slot whose only copy is in that engine can't be rebuilt: then nothing is moved, and the node doesn't start.
  */
 

@@ -37,6 +37,7 @@ const CHECKPOINT_EVERY_MS = 1000;
 /** Time between two handover attempts of a slot. It takes no proposals during one, so a failing handover must not repeat constantly. */
 const HAND_OVER_EVERY_MS = 5000;
 
+/** Log messages, indexed by `Space`. */
 const WORDS: readonly string[] = [
   'the disk has room again',
   'the disk is nearly full: writes that take room are refused where no other node has any',

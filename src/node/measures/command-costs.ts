@@ -4,7 +4,7 @@
  *
  * Costs are counted where a command runs, whichever node it was sent through: the time that it used the event loop, on the leader alone, and the
  * bytes of request and reply as RESP2 writes them. A run that was aborted to load data counts too. A script counts as one command, with the keys
- * that it declares; its calls are counted for INFO and shown to MONITOR, again if the script had to begin again.
+ * that it declares; its calls are counted for INFO and shown to MONITOR, once more each time the script is rerun.
  *
  * While the node is busy it also samples which keys are used together (sampled-uses.ts).
  */
@@ -59,7 +59,7 @@ export class CommandCosts {
   private isOn = false;
   private isWatched = false;
   private isSampling = false;
-  /** Runs by group. The reader removes groups that have no replica here any more. */
+  /** Runs by group. ops/activity.ts removes groups that have no replica here any more. */
   readonly runCounts = new Map<number, RunCount>();
 
   constructor(

@@ -1,8 +1,8 @@
 /**
  * Prometheus metrics of clients' commands: how long each took, and the errors that were sent. CONFIG RESETSTAT doesn't reset them.
  *
- * The histogram's bounds are powers of two, in microseconds, like those of the counters (latency-scale.ts). prom-client's own histogram would need
- * each call by itself.
+ * The histogram's bounds are powers of two, in microseconds, like those of the counters (latency-scale.ts). prom-client's own histogram isn't used:
+ * it must observe each call separately.
  */
 import { Counter, type Metric, type Registry } from 'prom-client';
 import { LATENCY_PLACES, latencyAt } from '../../latency-scale.js';
@@ -85,7 +85,7 @@ function add(
   one.calls += command.calls;
   one.failed += command.failed;
   one.micros += command.micros;
-  // Pairs of numbers: a place of latency-scale.ts, and how many calls it has.
+  // Pairs of numbers: a bucket of latency-scale.ts, and how many calls it has.
   for (let at = 0; at < command.latencies.length; at += 2)
     one.counts[command.latencies[at]!]! += command.latencies[at + 1]!;
 }

@@ -26,7 +26,7 @@ export interface CommandTotals {
   /** Calls that were refused before they ran. */
   readonly rejected: number;
   readonly failed: number;
-  /** Numbers of calls by duration, at the places of latency-scale.ts. */
+  /** Numbers of calls by duration, in the buckets of latency-scale.ts. */
   readonly latencies: Uint32Array;
 }
 
@@ -192,7 +192,7 @@ export class CommandStats {
       });
   }
 
-  /** Times of these commands, where a container's name stands for all its subcommands; undefined: of all that were called. */
+  /** Latencies of these commands, or of all if `commands` is undefined. A name such as `config` stands for all its subcommands. */
   callTimes(commands: readonly string[] | undefined): readonly CallTimes[] {
     const isWanted = (name: string): boolean =>
       commands === undefined ||

@@ -1,6 +1,6 @@
 /**
- * HOTKEYS: the keys that cost this node the most since an operator started the measurement, in slots that it leads. Results stay until they are reset or
- * a new measurement starts.
+ * HOTKEYS: the keys that cost this node the most since an operator started the measurement, in slots that it leads. Results stay until they are reset
+ * or a new measurement starts.
  */
 import type { HotKeysOptions, HotKeysReport, HotKeysView } from '../../commands/server/inside.js';
 import type { Env, Timer } from '../../env.js';
@@ -119,8 +119,8 @@ function add(sum: Sum, micros: number, bytes: number): void {
 }
 
 // The heaviest of any number of names, in bounded memory (Misra and Gries' frequent items, with weights): exact as long as there are no more
-// than `NAMES_MAX`. Beyond that, the median weight is subtracted from all; a remaining name is reported with everything that was subtracted, which is never too
-// little, and too much by less than the sum of all weights divided by half of `NAMES_MAX`.
+// than `NAMES_MAX`. Beyond that, the median weight is subtracted from all. All subtractions (`cut`) are added back to a reported weight, so it is
+// never too low, and too high by less than the sum of all weights divided by half of `NAMES_MAX`.
 
 const NAMES_MAX = 16_384;
 

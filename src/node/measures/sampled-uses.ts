@@ -33,6 +33,7 @@ export interface Use {
 export class SampledUses {
   private readonly uses: Use[] = [];
   private oldest = 0;
+  /** Uses since the last sampled one. */
   private unseen = 0;
   /** One use in so many is sampled. */
   private oneIn = 1;

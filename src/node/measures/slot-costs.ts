@@ -1,5 +1,5 @@
 /**
- * Costs of each hash slot of a table on this node while it led it, for CLUSTER SLOT-STATS: since `cluster-slot-stats-enabled` is on, or CONFIG RESETSTAT.
+ * Costs by table and hash slot of what this node ran as leader, for CLUSTER SLOT-STATS. They are counted while `cluster-slot-stats-enabled` is on.
  * A command with keys in several hash slots is counted in none, as in Redis.
  */
 import type { HashSlotCost, HashSlotCosts } from '../../commands/server/inside.js';

@@ -60,7 +60,7 @@ export class SlowLog implements SlowCalls {
   }
 }
 
-/** The arguments, shortened like in Redis: the last one, and the end of a long one, say how much is left out. They are copies, so that no large request is kept in memory. */
+/** The arguments, shortened as in Redis, with notes of how much is left out. They are copies, so that no large request is kept in memory. */
 function shortened(argv: Args): Args {
   const shown = argv.length > WORDS_MAX ? argv.slice(0, WORDS_MAX - 1) : argv;
   const words = shown.map((word) => {

@@ -1,8 +1,8 @@
 /**
  * Traces of requests, as OpenTelemetry's spans: from the node that the client is connected to, to the leader, its log and its state.
  *
- * A share of all requests is traced. The node that sends a request to a leader sends the trace's id with it, so that both spans belong to one trace. Of the
- * client's request only the command's name is recorded.
+ * A share of all requests is traced. The node that sends a request to a leader sends the trace's id with it, so that both spans belong to one trace.
+ * Of the client's request only the command's name is recorded.
  *
  *   GET, SET ...     at the client's node, from the request's arrival to its reply
  *     slot           for each slot that is asked: until it has answered
@@ -18,7 +18,7 @@ import type { Ending } from '../../resp/handler.js';
 import type { Followed } from '../../slot/requests/request.js';
 import type { Span, TracesWorld } from '../world/traces.js';
 
-/** Length of a trace's id and the parent span's id. */
+/** Length of a span's context: the trace's id, then the span's own id. */
 export const CONTEXT_BYTES = 24;
 const TRACE_ID_BYTES = 16;
 const WORD_BYTES = 4;
@@ -88,7 +88,7 @@ export class Tracer {
     kind: Span['kind'],
     parent: Buffer | undefined,
     attributes: Span['attributes'] = {},
-    /** Wall-clock time at the monotonic clock's zero, the same for all of a request: the wall clock may be set meanwhile. */
+    /** Wall-clock time at the monotonic clock's zero, the same for all of a request: the wall clock may jump meanwhile. */
     wallAtZeroMs = this.env.wallMs() - this.env.monotonicMs(),
   ): OpenSpan {
     const context = Buffer.alloc(CONTEXT_BYTES);

@@ -1,8 +1,8 @@
 /**
- * This node's activity, sent to PM with its reports (cluster/activity.ts): differences since the last report, so that PM has nothing to remember, and a PM
- * that could not be reached gets all that it missed in one piece.
+ * This node's activity, sent to PM with its reports (cluster/activity.ts): differences since the last report, so that PM has nothing to remember, and
+ * a PM that could not be reached gets all that it missed in one piece.
  *
- * Bounds: a command takes some hundred bytes, and only commands that were called are included; so are slots. Only the newest slow commands are sent.
+ * Bounds: only commands and slots that were used are included, a command in some hundred bytes. Only the newest slow commands are sent.
  */
 import type {
   Activity,
@@ -43,7 +43,7 @@ const HOT_KEYS_EVERY_MS = 5000;
 const HOT_KEYS_MAX = 16;
 /** A node is busy when its event loop works for at least this share of the time: with less, PM splits no slot, whatever `split-busy` says. */
 const BUSY = 0.01;
-/** On a busy node, possible cuts are reported for slots that run at least this share of the commands. */
+/** On a busy node, possible split points are reported for slots that run at least this share of the commands. */
 const MUCH = 0.25;
 
 export class ActivityReader {
@@ -64,7 +64,7 @@ export class ActivityReader {
     this.reportedIdleMs = parts.figures.machineIdleMs();
   }
 
-  /** The activity since the last call, which counts as sent; undefined: the last call was a moment ago. */
+  /** The activity since the last call, which counts as sent; undefined until `SPAN_MS_MIN` has passed. */
   take(): Activity | undefined {
     const nowMs = this.parts.monotonicMs();
     const spanMs = nowMs - this.reportedAtMs;

@@ -230,8 +230,8 @@ function asyncSection(node: Node): Section {
   ];
 }
 
-// Fields of INFO for things that don't exist here: snapshots in files of their own, processes that write them, eviction, defragmentation, replicas that
-// a client could see. Monitoring tools read these fields by name, and some of them fail when one is missing.
+// Fields of INFO for things that don't exist here: snapshots in files of their own, processes that write them, eviction, defragmentation, replicas
+// that a client could see. Monitoring tools read these fields by name, and some of them fail when one is missing.
 
 const ZEROS: Readonly<Record<string, string>> = {
   Server: 'redis_git_sha1 redis_git_dirty redis_build_id',

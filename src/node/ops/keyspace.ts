@@ -1,9 +1,9 @@
 /**
  * Number of keys of each table, for INFO: monitors ask every second, so it must cost next to nothing.
  *
- * The plain port reports whole tables. For a slot with a replica on this node, leader or not, that replica's count is used: it lags behind the leader's
- * by a moment. Other slots are asked for their size, at most every `ASKED_EVERY_MS`; until they answer, their last answer is used. The cluster
- * port reports the slots that this node leads, as a node of a Redis Cluster does.
+ * The plain port reports whole tables. For a slot with a replica on this node, leader or not, that replica's count is used: it lags behind the
+ * leader's by a moment. Other slots are asked for their size, at most every `ASKED_EVERY_MS`; until they answer, their last answer is used. The
+ * cluster port reports the slots that this node leads, as a node of a Redis Cluster does.
  *
  * The number of keys that expire isn't counted anywhere: it is estimated from a sample of those in memory, and exact when there are few.
  */
@@ -34,7 +34,7 @@ export class Keyspace {
   private readonly elsewhere = new Map<number, number>();
   private askedAtMs = Number.NEGATIVE_INFINITY;
 
-  /** A line for each database; a table that has a name stands under its id, and empty tables aren't shown. */
+  /** A line for each database; a table that is no numbered database is listed under its id, and empty tables aren't shown. */
   async section(node: Node, port: Port): Promise<readonly (readonly [string, string])[]> {
     if (port === 'plain') await this.askElsewhere(node);
     const each = Math.max(SAMPLED_MIN, Math.floor(SAMPLED_MAX / Math.max(1, [...node.replicas.all].length)));

@@ -1,6 +1,6 @@
 /**
- * The best place to split a slot of a table by range: the middle of its data on disk. If the slot is written to at one end only, as by growing keys,
- * it is that end: then the old slot gets no more writes, and the new slot takes the new keys.
+ * The best place to split a slot of a table by range: the middle of its data on disk. If the slot is written to at one end only, as by ascending
+ * keys, the place is that end: then the old slot gets no more writes, and the new slot takes the new keys.
  */
 import { packed } from '../../bytes.js';
 import { nameOf, parseRecordKey, recordRangeEnd, recordRangeStart } from '../../slot/model/keys.js';
@@ -18,7 +18,7 @@ const STEP_KEYS = 1000;
 const STEPS_MAX = 64;
 /** Bytes of a name that one step of the search treats as a number. */
 const DIGITS = 6;
-/** Distance from the middle that is near enough, as a share of all keys. */
+/** The search ends when the two sides differ by less than this share of the slot's bytes. */
 const NEAR = 1 / 32;
 
 type Rows = Pick<Engine, 'iterate' | 'sizeOf'>;

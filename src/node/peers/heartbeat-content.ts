@@ -1,5 +1,5 @@
 /**
- * Content of a node's heartbeat: free disk space, whether the node is about to stop or busy, and the time in its slots.
+ * Content of a node's heartbeat: free disk space, whether the node is about to stop or busy, and its slots' clocks (slot time).
  *
  * Slot time is sent because a process that has just started does not know it, and a clock that stood still or runs at another speed has it wrong
  * (slot/model/stamp.ts). It is sent when a peer is connected, and every `TIMES_EVERY_MS`; only for slots with keys that expire.

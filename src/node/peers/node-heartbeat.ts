@@ -1,11 +1,11 @@
 /**
- * Detects nodes that have failed: every node sends every peer a heartbeat a few times a second, for all its groups at once. So a group may sleep, and is
- * still woken when a node that it depends on has failed.
+ * Detects nodes that have failed: every node sends every peer a heartbeat a few times a second, for all its groups at once. So a group may sleep, and
+ * is still woken when a node that it depends on has failed.
  *
- * A broken connection shows a dead process at once; missing heartbeats show one that is stopped, or cut off by the network. Silence is no proof: its
+ * A broken connection shows a dead process at once; missing heartbeats show one that is paused, or cut off by the network. Silence is no proof: its
  * consequences must be safe even if the peer is alive (elections and leases are).
  *
- * After this node itself was stopped it has received nothing for a while, so it waits for new heartbeats before it judges.
+ * After a pause of this process itself all peers seem silent, so their silence is counted anew from the end of the pause.
  */
 import type { Env, Timer } from '../../env.js';
 import type { NodeId } from '../../rpc/transport.js';
@@ -82,7 +82,7 @@ export class NodeHeartbeat {
     this.events.onBack(peer);
   }
 
-  /** True shortly after this node was stopped: messages that it reads now may be old. */
+  /** True shortly after this process was paused: messages that it reads now may be old. */
   get mayReadOldMessages(): boolean {
     const nowMs = this.env.monotonicMs();
     return nowMs < this.catchesUpUntilMs || this.wasStopped(nowMs);

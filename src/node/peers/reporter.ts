@@ -60,7 +60,7 @@ export class Reporter {
     this.sendSoon();
   }
 
-  /** Called with each new topology. Most concern no replica here, so these are not looked at again. */
+  /** Called with each new topology. Most topologies concern no replica here, so the last list of replicas is reused. */
   epochChanged(): void {
     this.sendSoon();
   }
@@ -128,7 +128,7 @@ function reportOf(slot: NodeSlot, { bytes, cutAt }: SlotSize): ReplicaReport {
   };
 }
 
-/** The role for the report. A leader may lose its vote and lead until it has handed over; any other member without a vote is a learner, or is being removed. */
+/** A leader that has lost its vote leads until it has handed over. Any other member without a vote is reported as a learner. */
 function reportedRole(role: NodeSlot['status']['role'], isVoter: boolean): ReplicaReport['role'] {
   if (role === 'leader') return role;
   if (!isVoter) return 'learner';

@@ -1,6 +1,6 @@
 /**
- * Approximate size of each replica on disk, so that PM can balance data and not only slots; for a table by range also the best place to split the slot.
- * Measured now and then, one replica after the other: the value may be old, and nothing waits for it. After a split or a merge a slot has none.
+ * Approximate size of each replica on disk, so that PM can balance data and not only slots; for a table by range also the best place to split the
+ * slot. Measured now and then, one replica after the other: the value may be old, and nothing waits for it. A split or a merge discards the value.
  */
 import type { Env, Timer } from '../../env.js';
 import { stateRange } from '../../slot/model/keys.js';

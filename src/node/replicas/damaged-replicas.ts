@@ -1,8 +1,8 @@
 /**
  * Damaged replicas of this node: part of their log, state or vote may be lost. They are closed, and never vote or answer again.
  *
- * Each stays on the disk until its group has shown that it goes on without it. The placement manager is informed, and puts another, empty member on this
- * node. Damage that binlog and engine detect when they are opened is found again at each start. Damage that was found while rows were read is
+ * Each stays on the disk until its group has shown that it goes on without it. The placement manager is informed, and puts another, empty member on
+ * this node. Damage that binlog and engine detect when they are opened is found again at each start. Damage that was found while rows were read is
  * noted in a file: without it the next start would take the replica for intact.
  */
 
@@ -55,7 +55,7 @@ export class DamageNotes {
     return this.change([...this.notes, { replicaId, why }]);
   }
 
-  /** Removes a replica's note; its tombstone is durable. */
+  /** Removes a replica's note. Its tombstone must be durable first. */
   forget(replicaId: number): Promise<void> {
     if (this.of(replicaId) === undefined) return Promise.resolve();
     return this.change(this.notes.filter((note) => note.replicaId !== replicaId));
@@ -112,7 +112,7 @@ export class DamagedReplicas {
     if (this.get(replica.descriptor.groupId) === replica) await this.removeForGood(replica);
   }
 
-  /** Removes a damaged replica whose group goes on without it, or is gone. Its tombstone is durable before anything else of it is removed. */
+  /** Removes a damaged replica whose group has removed it or has ended. Its tombstone is durable before anything else of it is removed. */
   async removeForGood({ replicaId, descriptor }: DamagedReplica): Promise<void> {
     const { env, binlog, checkpointer, notes } = this.parts;
     env.log.info('damaged replica removed', placeOf(descriptor));
@@ -135,7 +135,7 @@ export class DamagedReplicas {
     return lost;
   }
 
-  /** Throws if all replicas here are damaged and have no copy on another node: the operator must know at once. */
+  /** Logs each damaged replica that is its slot's only copy. Throws if that is true of all replicas here: the operator must know at once. */
   requireHope(view: TopologyView, nodeId: number, healthy: number): void {
     const lost = withoutPeers(this.all, view, nodeId);
     for (const { descriptor, why } of lost)

@@ -8,8 +8,9 @@
  *
  * A group's space is what a majority of its voters have, as a write must be on their disks. A leader that is in its own reserve takes no write in any
  * case. A follower with a full disk doesn't stop its group: it takes no more entries of clients, as if it lagged, and the leader sends it none
- * until it reports space. Entries without clients' commands (a new leader's first, members, the clock) use the reserve: else a group whose members are
- * all full could elect no leader to read from. A starved member answers only messages that need no disk, so the number of waiting ones is bounded.
+ * until it reports space. Entries without clients' commands (a new leader's first, members, the clock) may use the reserve: else a group whose
+ * members are all full could elect no leader to read from. A starved member answers only messages that need no disk, so the number of waiting ones is
+ * bounded.
  */
 import { takesRoom } from '../../commands/state-machine.js';
 import type { Entry, Message } from '../../raft/message.js';
@@ -36,7 +37,7 @@ const TAKEN_WHILE_STARVED: ReadonlySet<Message['kind']> = new Set([
 export class DiskPressure {
   own: Space = AMPLE;
   nodeId: NodeId = 0;
-  /** Space of peers that have reported little of it. */
+  /** The levels of peers that have reported a shortage. A higher level means less free space. */
   private readonly peers = new Map<NodeId, number>();
 
   heard(peer: NodeId, space: number): void {
@@ -53,7 +54,7 @@ export class DiskPressure {
     return nodeId === this.nodeId ? this.own : (this.peers.get(nodeId) ?? AMPLE);
   }
 
-  /** Whether this leader must refuse the write. Called for each, so its status is only read while some disk is low. */
+  /** Whether this leader must refuse the write. It is called for each write, so `leader.status` is read only while some disk is low. */
   refuses(leader: { readonly status: Pick<RaftStatus, 'configuration'> }, group: Group): boolean {
     if (this.own === AMPLE && this.peers.size === 0) return false;
     if (this.own >= RESERVED) return true;

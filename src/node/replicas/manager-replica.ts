@@ -29,7 +29,7 @@ export interface ManagerReplicaHost {
 const ANSWER_MS = 5000;
 /** A replica that knows no leader for this long may have been removed while its node was away: elections are shorter. */
 const LEADERLESS_MS = 5000;
-/** How often other members are asked then, and how long their answer holds. */
+/** How often such a replica's node asks the other members for the leader, and how long their answer is trusted. */
 const ASK_AGAIN_MS = 1000;
 const ANSWER_HOLDS_MS = 3000;
 
@@ -105,8 +105,8 @@ export class ManagerReplica implements MetadataSlot {
   }
 
   /**
-   * No leader speaks to a replica that was removed. Unless other members name the leader, the manager beside that replica would serve its own
-   * node an old topology for ever.
+   * The leader's node id, or 0. A replica that was removed hears from no leader, so after `LEADERLESS_MS` the other members are asked. Otherwise
+   * this node's manager would serve the node an old topology for ever.
    */
   private leaderNodeIdOf({ leaderNodeId, descriptor: { groupId } }: NodeSlot): number {
     if (leaderNodeId !== 0) {

@@ -21,7 +21,7 @@ export function isDesiredNewMember(
   nodeId: number,
 ): boolean {
   if (place === undefined || nodeOf(memberId) !== nodeId) return false;
-  // Initial voters exist from the beginning, except in a group that a split has created.
+  // Initial voters are created from the topology, not by a message. A group that a split has created has none.
   const isInitial = incarnationOf(memberId) === 0 && place.group.birthNodeIds.length > 0;
   return !isInitial && desiredOf(place.group).includes(memberId);
 }

@@ -40,7 +40,7 @@ export async function openReplica(
   return slot;
 }
 
-/** What a slot is constructed with, as far as it is the same for all slots of the node. */
+/** The dependencies that all slots of the node share. */
 export type SlotServices = Omit<SlotParts<Reply, NodeSlot>, 'machine'>;
 
 /** The node's replicas (replicas.ts), as far as their slots use them. */

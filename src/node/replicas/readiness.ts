@@ -2,7 +2,7 @@
  * Whether this node should get new clients, and if not, what it waits for: for /readyz, and for the log (waiting-log.ts).
  *
  * It is not ready while it would refuse every command: before it has an identity, before there is a table, and when it has known no leader at all for
- * as long as clients wait for one. An election is shorter than that, so a load balancer sees none. One slot without a leader does not make a node
+ * as long as clients wait for one. Elections are shorter, so a load balancer doesn't notice them. One slot without a leader does not make a node
  * unready: no other node could serve that slot, and if all nodes became unready, the balancer would be left without any. Only a node that has
  * just started waits for all of its slots, for a limited time.
  */
@@ -109,7 +109,7 @@ export class Readiness {
     const isKnown = groupIds.some((groupId) => this.isLed(groupId));
     const { leaders } = this.host;
     if (this.asked !== undefined) leaders.stopWaiting(this.asked, this.heard);
-    // Another group each time: this one may be without a leader.
+    // Ask about another group each time: the last one may have no leader.
     this.asked = isKnown ? undefined : groupIds[(groupIds.indexOf(this.asked ?? -1) + 1) % groupIds.length];
     if (this.asked !== undefined) leaders.whenKnown(this.asked, this.heard);
     return isKnown;

@@ -6,8 +6,8 @@
  *
  * `removed` is proof only if the member's term is not higher than the leader's, and its node's newest topology does not desire it.
  * These are the reasons:
- * - The configuration that names the member is older. An initial voter is in the first one. Any other member was created by a message from a
- *   leader that had applied the configuration with it; had it acknowledged anything to that leader or a later one, its term would be at least
+ * - The member's addition precedes the answer. An initial voter is in the first configuration. Any other member was created by a message from a
+ *   leader that had applied its addition; if the member has acknowledged anything to that leader or a later one, its term is at least
  *   that leader's. So the answering leader leads in that term or a later one, and has applied all that was committed before it: the configuration
  *   with the member, and one without.
  * - No member needs its vote. The commit index may not be on disk, so after a restart of all members the remaining ones could forget that the
@@ -28,7 +28,7 @@ import type { RemovalAnswer } from '../routing/forwarder.js';
 import { everyMember } from '../world/members.js';
 import type { NodeSlot } from '../world/node-slot.js';
 
-/** An entry of this leader that changed nothing: once it is applied, what was applied before it is proven. */
+/** This leader's configuration entry that changes nothing. Once it is applied, the configuration before it counts as confirmed. */
 interface Confirmation {
   readonly term: number;
   readonly index: number;

@@ -33,7 +33,7 @@ const QUESTIONS_MAX = 256;
 export class Removals {
   private timer: Timer | undefined;
   private round = 0;
-  /** The node that last answered as leader, by group. It may have to be asked twice, and this node has no other way to learn of it. */
+  /** The node that last answered as leader, by group. A proof may take two questions, and a removed replica hears from no leader. */
   private readonly leaderNodeIds = new Map<number, number>();
 
   constructor(private readonly parts: RemovalsParts) {}

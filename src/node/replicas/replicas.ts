@@ -1,7 +1,7 @@
 /**
  * The replicas on this node: creates and reopens them, passes them messages and requests, and destroys them.
  *
- * Apart from splits (reshaped-replicas.ts) a replica is created in only two ways, and its descriptor is durable before it sends anything:
+ * Apart from splits (splits/reshaped-replicas.ts) a replica is created in only two ways, and its descriptor is durable before it sends anything:
  * - As a voter, when the topology names this node among the group's initial voters, and the node never had the group.
  * - Without a vote, when a leader sends a message to a member that the topology desires here and that never existed here. It starts empty and
  *   gets everything from its leader. Messages that arrive before the descriptor is durable are dropped; the leader sends again.
@@ -57,7 +57,7 @@ export interface UnitDriver {
 export class Replicas implements LocalSlots, ReplicaHost {
   /** Set by the node before it takes requests: units need the replicas, too. */
   units!: UnitDriver;
-  /** Closed replicas. Each stays until its group has shown that it goes on without it. */
+  /** Damaged replicas, which are closed. Each stays on disk until its group has removed it. */
   readonly damaged: DamagedReplicas;
   private readonly byGroup = new Map<number, NodeSlot>();
   private readonly byReplica = new Map<number, NodeSlot>();
@@ -107,7 +107,7 @@ export class Replicas implements LocalSlots, ReplicaHost {
     return this.byGroup.values();
   }
 
-  /** For a loop that looks at replicas all the time; each loop needs its own. */
+  /** Tracks the replicas that may have changed, for a periodic loop over them. Each loop needs its own. */
   newRestless(): RestlessSlots {
     const restless = new RestlessSlots(this.parts.env, {
       all: () => this.all,
@@ -135,7 +135,7 @@ export class Replicas implements LocalSlots, ReplicaHost {
     const descriptor = recovered.descriptor.length === 0 ? undefined : decodeDescriptor(recovered.descriptor);
     if (recovered.tombstone !== undefined) {
       if (descriptor !== undefined) this.past.add(descriptor);
-      // The node may have crashed after the tombstone was written and before this.
+      // The node may have crashed after it wrote the tombstone and before it gave up the replica's rows.
       await this.parts.checkpointer.abandon(replicaId);
       return;
     }
@@ -252,7 +252,7 @@ export class Replicas implements LocalSlots, ReplicaHost {
     });
   }
 
-  /** Destroys a damaged member whose group goes on without it, as a leader said. The term doesn't matter: the member may have forgotten its promises in any. */
+  /** Destroys a damaged replica that its group has removed, according to a leader of any term: the replica takes no part in the group anyway. */
   destroyDamaged(replica: DamagedReplica): Promise<void> {
     return this.next(() => this.damaged.destroyIfHere(replica));
   }
@@ -312,6 +312,7 @@ export class Replicas implements LocalSlots, ReplicaHost {
     this.wakeQueue.tell(this.byGroup.values(), nodeId, 'up');
   }
 
+  /** Queues work that creates or destroys replicas: it runs one at a time. */
   next(work: () => Promise<void>): Promise<void> {
     this.working = this.working.then(work).catch((why) => this.parts.fatal(why));
     return this.working;
@@ -335,8 +336,8 @@ export class Replicas implements LocalSlots, ReplicaHost {
   }
 
   /**
-   * Creates the member that a leader has addressed. If another member of the group is here, that one must be removed first; recording the leader
-   * gives it a node to ask.
+   * Creates the member that a leader has addressed. If an older member of the group is here, that one must be removed first: the leader is
+   * recorded, so that removals.ts can ask it for the proof.
    */
   private createForLeader(groupId: number, message: Message): void {
     this.parts.leaderHeard(groupId, { nodeId: nodeOf(message.from), term: message.term });

@@ -1,8 +1,8 @@
 /**
- * The replicas that a loop has to look at again: of a thousand on a node most sleep, and a replica that sleeps doesn't change.
+ * Lets a periodic loop (reports, changes of members) skip idle replicas: of a thousand on a node most sleep, and those don't change.
  *
  * The pump knows which ones are awake, and a replica whose group changes in the topology is kept for the next look (replicas.ts).
- * Now and then the loop gets all, so that a change which woke nothing is seen late, not never.
+ * Every `ALL_EVERY_MS` the loop gets all replicas, so that it also sees a change that woke none.
  */
 import type { Env } from '../../env.js';
 import type { NodeSlot } from '../world/node-slot.js';
@@ -25,7 +25,7 @@ export class RestlessSlots {
     private readonly source: RestlessSource,
   ) {}
 
-  /** The next `take` has this replica, even if it sleeps. */
+  /** Makes the next `take` return this replica, even if it sleeps. */
   keep(slot: NodeSlot): void {
     this.kept.add(slot);
   }

@@ -1,6 +1,6 @@
 /**
- * Former members of groups on this node: dropped, removed, or damaged. None of them is ever created again, because its promises (votes, acknowledgements)
- * are forgotten.
+ * Former members of groups on this node: dropped, removed, or damaged. None of them is ever created again, because its promises (votes,
+ * acknowledgements) are forgotten.
  */
 import type { MemberId } from '../../raft/message.js';
 import type { ReplicaDescriptor } from '../../slot/model/descriptor.js';

@@ -1,8 +1,8 @@
 /**
  * Reads the slots that this node leads for a backup: a state as of its newest checkpoint, and the log after it.
  *
- * States are sent at the pace of snapshots. A log is read up to the commit index, and only after the node has confirmed that it still leads: so it has
- * everything that was acknowledged before the reading began.
+ * States are sent at the pace of snapshots. A log is read up to the commit index, and only after the node has confirmed that it still leads: so it
+ * has everything that was acknowledged before the reading began.
  */
 import { u32 } from '../../bytes.js';
 import { type Env, pause } from '../../env.js';
@@ -65,7 +65,7 @@ export class LedSlots implements SlotReader {
   async *readLog(groupId: number, afterIndex: number): AsyncGenerator<LogPart, void> {
     const slot = await this.led(groupId);
     const { commitIndex: last, lastIndex } = slot.status;
-    // Entries still being replicated carry earlier times, so the log is complete up to now only if there are none.
+    // Entries still being replicated are stamped earlier than now, so the committed log is complete up to now only if there are none.
     const isQuiet = lastIndex === last && slot.appliedTo.index === last;
     const nowMs = slot.clock.nowMs();
     yield { lastIndex: last, nowMs, throughMs: isQuiet ? nowMs : slot.clock.lastStampMs };

@@ -18,7 +18,7 @@ export interface SnapshotsParts<R> {
   readonly isToBeSplit: (groupId: number) => boolean;
   /** Whether the disk is nearly full: then no snapshot is received. */
   readonly diskLow: () => boolean;
-  /** Called when a snapshot is installed; for the simulator's checks. */
+  /** Called when a snapshot is installed, for the manager's replica and the simulator's checks. */
   readonly installed: (slot: Slot<R>) => void;
   /** Called when rows of the slot's state are damaged. */
   readonly damaged: (slot: Slot<R>, why: string) => void;

@@ -1,8 +1,8 @@
 /**
  * Receives snapshots: one for each group, at most `incomingMax` at a time.
  *
- * A snapshot is offered by a Raft message: a replica that needs none, or none from this leader, refuses. A newer offer replaces an older one of the same group,
- * which its sender has given up; but an installation that has begun is finished.
+ * A snapshot is offered by a Raft message: a replica that needs none, or none from this leader, refuses. A newer offer replaces an older one of the
+ * same group, which its sender has given up; but an installation that has begun is finished.
  */
 import type { NodeId } from '../../rpc/transport.js';
 import type { Slot } from '../../slot/slot.js';

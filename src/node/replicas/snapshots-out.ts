@@ -1,8 +1,8 @@
 /**
  * Sends snapshots: one for each member of a group, in the order requested, `outgoingMax` at a time, under one rate limit.
  *
- * A node that already receives enough answers `busy`. Its snapshots then wait `retryMs`, or until another transfer to it has ended, and others go
- * first.
+ * A node that is at its limit of incoming snapshots answers `busy`. Its snapshots then wait `retryMs`, or until another transfer to it has ended, and
+ * others go first.
  *
  * Each snapshot's result is reported to its slot exactly once; until then Raft sends that member no entries. A failure is reported `retryMs`
  * late, to delay the retry. During a transfer, and for `silenceMs` after it, the log that follows the snapshot is kept, within a bound: otherwise

@@ -2,7 +2,7 @@
  * Recovers groups that have lost their majority for good, on an operator's order (`talus slot recover`): the member that is left on this node goes on
  * alone. As the leader it then adds others, as for any change of members.
  *
- * The order stays in the topology. It is carried out as long as the member's own configuration still has a member that was given up, so only once.
+ * The order stays in the topology. It takes effect only once, because afterwards the survivor's configuration has no member that was given up.
  */
 import { type Env, every, type Timer } from '../../env.js';
 import { everyMember } from '../world/members.js';

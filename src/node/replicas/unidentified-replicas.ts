@@ -37,7 +37,7 @@ export class UnidentifiedReplicas {
     this.suspicion ??= why;
   }
 
-  /** Writes tombstones for replicas that this node may have had. Returns the last replica id that was given out. Rejects when there is no topology: it names the groups. */
+  /** Writes tombstones for replicas that this node may have had, and returns the last replica id used. Rejects if no topology names the groups. */
   async writeTombstones(
     view: TopologyView,
     nodeId: number,

@@ -1,8 +1,8 @@
 /**
  * Wakes the groups that are affected when a node fails or comes back, a few at a time, so that a thousand elections don't collide.
  *
- * Groups that are awake are informed at once: clients may be waiting. Sleeping groups are woken in the order of the requests; for one that is affected by
- * several changes of a node only the last one counts.
+ * Groups that are awake are informed at once: clients may be waiting. Sleeping groups are queued; if a node fails and comes back while a
+ * group is queued, only the last event is delivered.
  */
 import type { Env } from '../../env.js';
 import type { NodeSlot } from '../world/node-slot.js';

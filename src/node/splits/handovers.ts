@@ -81,14 +81,14 @@ export function handOver(
     );
     if (taker === undefined) return true;
     await give(engine, taker, { stateId: given.stateId, meta: metas.given });
-    // Otherwise the new slot's first leader would use its own wall clock, and keys could expire early.
+    // Pass the slot time on, or the new slot's first leader would use its own wall clock, and keys could expire early.
     const { sharedMs } = slot.clock;
     if (sharedMs !== undefined) taker.clock.reported(sharedMs, true);
     return true;
   });
 }
 
-/** Installs the state in the new replica, again if its term changes meanwhile. If the node stops first, the next start finishes it. */
+/** Installs the state in the new replica, and retries if its term changes meanwhile. If the node stops first, the next start finishes it. */
 async function give(engine: PartedEngine, taker: NodeSlot, { stateId, meta }: StoredState): Promise<void> {
   const resident = await loadResident(engine, stateId);
   for (;;) {

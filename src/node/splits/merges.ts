@@ -58,6 +58,7 @@ function areTogether(slot: NodeSlot, source: NodeSlot): boolean {
   return nodes === sourceNodes;
 }
 
+/** One attempt to merge `source` into `slot`, the target. */
 export async function merge(
   slot: NodeSlot,
   source: NodeSlot,

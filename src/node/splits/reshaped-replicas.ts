@@ -88,8 +88,8 @@ export class Reshapes {
   }
 
   /**
-   * A candidate of the new group asks for a vote here. If this node's slot came by a snapshot from after the split, it has no member of the group yet: then
-   * an empty one is made, like a learner. It may vote, as it never promised anything, and never campaigns.
+   * Called when a candidate of the new group asks for a vote. If the old slot's replica here skipped the split by a snapshot, the node has no member
+   * of the new group, so an empty one is created. That member never campaigns, and may vote because it has never promised anything.
    */
   voteRequested(cut: Cut, memberId: MemberId): void {
     const { groupId, sisterId } = cut;
@@ -104,8 +104,8 @@ export class Reshapes {
   }
 
   /**
-   * Makes this node, which led the old slot, the new slot's first leader. No other node may be: until the old replica here has given up the keys,
-   * it may still answer reads of them under its lease. In a table by range the leadership then moves on, or ascending keys would always stay on
+   * Makes this node, which led the old slot, the new slot's first leader. No other node may lead it yet: until the old replica here has given up the
+   * keys, it may still answer reads of them under its lease. In a table by range the leadership then moves on, or ascending keys would always stay on
    * one node.
    */
   private leadSoon(newReplica: NodeSlot, attempts = LEAD_ATTEMPTS): void {

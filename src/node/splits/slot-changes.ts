@@ -20,7 +20,7 @@ export interface SlotChangesParts extends SplitParts {
 }
 
 const CHECK_MS = 200;
-/** After an aborted attempt, the slot rests this many times as long as it took: clients may have been held meanwhile. */
+/** After an aborted attempt, the next one waits this many times as long as that one took: it may have blocked clients. */
 const REST_SHARE = 10;
 const REST_MS_MAX = 3000;
 

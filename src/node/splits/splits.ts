@@ -34,6 +34,7 @@ export const LOCKS_MS_MAX = 2000;
 export const HELD_MS_MAX = 1000;
 /** Most keys whose pages one step copies (`bringHome`). */
 const HOMED_AT_ONCE = 16;
+/** Limit on the wait for a proposed step of a split or merge to be carried out. */
 export const WRITE_MS_MAX = 30_000;
 
 export function isSplit({ state }: NodeSlot, { at }: Cut): boolean {
@@ -86,7 +87,7 @@ async function surveyOf(
   return isWhole ? survey : undefined;
 }
 
-/** Copies the pages of renamed keys to those keys' side of the cut. False if a copy failed, or this node leads no more. */
+/** A renamed key's pages may lie on the other side of the cut: copies them to the key's side. False if a copy failed, or this node leads no more. */
 async function bringHome(
   env: Env,
   slot: NodeSlot,

@@ -1,6 +1,6 @@
 /**
- * Which node a data folder belongs to, checked before anything in it is touched: another node's, another cluster's, a newer program's and an
- * older copy of this node's are refused.
+ * Which node a data folder belongs to, checked before anything in it is touched: a folder of another node, cluster or format is refused, and
+ * so is an older copy of this node's folder.
  *
  * `identity.json` says which cluster and node the folder belongs to, under which name, and in which format it is written.
  * `boot.json` numbers the starts: raised durably before this process sends anything to anyone. If a peer or PM has seen a later start of this

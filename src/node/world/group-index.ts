@@ -21,7 +21,7 @@ interface Hint {
 export class GroupIndex {
   private readonly hints = new Map<number, Hint>();
 
-  /** Groups that are gone count, too. */
+  /** Number of hints, including those of groups that no longer exist. */
   get size(): number {
     return this.hints.size;
   }
@@ -36,7 +36,7 @@ export class GroupIndex {
       this.hints.set(groups[slot]!.groupId, { tableId, slot });
   }
 
-  /** `tables`: those of a topology whose groups were all noted, by id. */
+  /** `tables`: a topology's tables by id. All their groups must have been noted. */
   find(groupId: number, tables: ReadonlyMap<number, TableInfo>): GroupPlace | undefined {
     const hint = this.hints.get(groupId);
     const table = hint && tables.get(hint.tableId);

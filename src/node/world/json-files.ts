@@ -1,5 +1,5 @@
 /**
- * Small files of a node, each written as a whole: its identity and the last known topology. They are JSON, because people read them.
+ * Small files of a node, each written as a whole, such as its identity and the last known topology. They are JSON, because people read them.
  */
 import { type Env, pause } from '../../env.js';
 import type { Random } from '../../random.js';
@@ -48,7 +48,7 @@ function textOf(value: unknown, depth = 0): string {
   return `${open}${margin}  ${parts.join(`,${margin}  `)}${margin}${close}`;
 }
 
-/** Runs the write of a file; while the disk is full it tries again, until there is space or the file isn't wanted any more. */
+/** Returns a function that runs the write of a file, and retries it while the disk is full, until `isOver` is true. */
 export function fileKeeper(
   env: Env,
   isOver: () => boolean,

@@ -45,6 +45,7 @@ export function reportedConfiguration(configuration: Configuration): ReportedCon
   };
 }
 
+/** Starts a transfer of the slot's leadership, unless one is under way or no other voter can be reached. */
 export function handOver(
   slot: NodeSlot,
   desired: readonly MemberId[] | undefined,
@@ -55,7 +56,7 @@ export function handOver(
   if (nodeId !== undefined) slot.transferTo(nodeId);
 }
 
-/** The node that takes over a slot's leadership: spread by slot, desired voters first; undefined when none can be reached. */
+/** The next leader's node, if one can be reached. Desired voters are preferred; the slot's number picks among them, to spread the load. */
 function successorOf(
   { descriptor, status }: NodeSlot,
   desired: readonly MemberId[] | undefined,

@@ -1,8 +1,8 @@
 /**
- * From the members that a group has to those that are desired: the leader's next step. Pure.
+ * Plans a leader's next step from its group's present members to the desired ones; replicas/memberships.ts takes the step. Pure.
  *
  *   1. An undesired leader hands over to a desired voter that has caught up, if there is one: the log then goes on without a gap.
- *   2. Desired members that are missing become learners; learners that are not desired go.
+ *   2. Desired members that are missing become learners; learners that are not desired are removed.
  *   3. When every learner has caught up, one change makes voters of them and removes the undesired: joint if more than one voter
  *      changes, and the core leaves the joint configuration by itself.
  *
@@ -10,8 +10,8 @@
  * so that the change itself can't be what stops the group. Every step follows from what is there and what is desired, so a new
  * leader goes on where another one stopped.
  *
- * A node holds one replica of a group. Where a desired member's node still votes as an earlier incarnation, that one goes first,
- * one node at a time, then the new member is added: the group is one living voter short meanwhile, never more.
+ * A node holds one replica of a group. Where a desired member's node still votes as an earlier incarnation, that one is removed first,
+ * one node at a time, then the new member is added: the group lacks at most one live voter meanwhile.
  */
 import type { Configuration, MemberId } from '../../raft/message.js';
 import type { PeerProgress } from '../../raft/progress.js';
@@ -70,7 +70,7 @@ function successorOf({ self, configuration, desired, ...group }: GroupProgress):
   return ready.sort((a, b) => b.match - a.match || a.id - b.id)[0]?.id;
 }
 
-/** Adds missing members as learners, and removes learners that are no longer desired. No vote is concerned. */
+/** Adds missing members as learners, and removes learners that are no longer desired. The voters stay the same. */
 function learnersFirst({ configuration, desired }: GroupProgress): MembershipStep | undefined {
   const { voters, learners } = configuration;
   const remove = learners.filter((member) => !desired.includes(member));
@@ -95,7 +95,7 @@ function changeVoters(group: GroupProgress): MembershipStep {
   return waiting(`of the voters to be, ${missing} are away or far behind`, true);
 }
 
-/** The undesired voters to remove now. If some block a desired member of the same node: only one of those, and any that have not caught up. */
+/** The undesired voters to remove now: all, unless some occupy the node of a desired member. Then only one of those, and any that lag. */
 function leaving(
   { configuration: { voters }, desired, self }: GroupProgress,
   hasAll: ReadonlySet<MemberId>,
@@ -125,7 +125,7 @@ function waiting(why: string, isUnsafe = false): MembershipStep {
   return { kind: 'wait', why, isUnsafe };
 }
 
-/** For people: the node, and its incarnation behind a dot. */
+/** For people: the node, and its incarnation after a dot. */
 function shown(member: MemberId): string {
   return `${nodeOf(member)}.${incarnationOf(member)}`;
 }

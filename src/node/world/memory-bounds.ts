@@ -3,7 +3,7 @@
  */
 import { dirtyBytesBound, MIB, type NodeConfig } from './config.js';
 
-/** Index and filter of one of the engine's tables, where its rows are small. */
+/** Memory for the index and filter of one open LevelDB table file, if its rows are small. */
 const TABLE_MEMORY_BYTES = 128 * 1024;
 const OPEN_TABLES_MIN = 64;
 /** Most open tables: each takes a file handle. */
@@ -19,7 +19,7 @@ const WRITE_BUFFER_BYTES_MIN = 16 * MIB;
 const WRITE_BUFFER_BYTES_MAX = 48 * MIB;
 
 /**
- * Size of the engine's memtable. LevelDB compacts a table that reads often have to skip, however small it is. Under many random reads each
+ * Size of the engine's memtable. LevelDB compacts a table file that reads often search in vain, however small. Under many random reads each
  * flushed memtable is thus soon merged with the rest of the data, which is all rewritten: a larger memtable makes that rarer.
  */
 export function writeBufferBytes(poolBytes: number): number {

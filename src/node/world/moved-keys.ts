@@ -15,7 +15,7 @@ export function viewAfterMove(view: TopologyView, groupId: number, asked: TableI
   const { group, table } = place;
   if (!isSame(intervalOfGroup(table, groupId), intervalOfGroup(asked, groupId))) return view;
   const cut = view.cutOf(groupId);
-  // Match the merge's target too: it refuses commands on whole slots once it has more keys than they were meant for.
+  // Match the merge's target too: after the merge it refuses commands on a whole slot that were meant for its former, smaller interval.
   const merge = table.merges?.find((one) => one.guestId === groupId || one.groupId === groupId);
   if (cut !== undefined) return viewWith(view, withNewSlot(table, cut, desiredMembers(group)));
   return merge === undefined ? view : viewWith(view, withoutSource(table, merge));

@@ -2,8 +2,8 @@
  * The topology on a node's disk: `topology.json`, and the changes since it was written, so that a change of one slot doesn't rewrite ten thousand.
  *
  * Each change is a file of its own, named after the epoch that it changes, and is written atomically. A reader follows the epochs from
- * `topology.json` on, and so never opens a file that is left from before. The topology is written whole when its changes would take more room than it does
- * itself: a small one always is.
+ * `topology.json` on, and so never opens a file that is left from before. The topology is written whole when its changes would take more room than it
+ * does itself: a small one always is.
  *
  * Earlier versions read `topology.json` alone. A node that stops writes it whole for them.
  */
@@ -42,7 +42,7 @@ async function readChain(files: Files): Promise<{ topology: Topology; changes: n
   return undefined;
 }
 
-/** Its calls are made one after the other. */
+/** Reads and saves the topology. Calls must not overlap. */
 export class TopologyFile {
   private saved: Topology | undefined;
   /** Files of changes that lead from `topology.json` to `saved`. */
@@ -62,10 +62,10 @@ export class TopologyFile {
   /** Durable when it resolves. May be called again after it has found the disk full. */
   async save(topology: Topology): Promise<void> {
     const { files, saved, roomBytes } = this;
-    // It is the saved one if the disk was found full while old changes were removed.
+    // `saved === topology` on a retry: the last call wrote the topology, then found the disk full while it removed old changes.
     if (saved === undefined || saved === topology || roomBytes < FILE_BYTES_MIN)
       return this.saveWhole(topology);
-    // The next start would take such a change for damage.
+    // The next start would take a change that doesn't raise the epoch for damage.
     invariant(topology.epoch > saved.epoch, 'a topology is saved after a newer one', {
       epoch: topology.epoch,
       saved: saved.epoch,
@@ -82,7 +82,7 @@ export class TopologyFile {
     this.roomBytes -= Math.max(bytes.length, FILE_BYTES_MIN);
   }
 
-  /** Leaves all in `topology.json`, unless the disk is full. */
+  /** Folds the changes into `topology.json`, unless the disk is full. */
   async close(): Promise<void> {
     if (this.changes === 0) return;
     await this.saveWhole(this.saved!).catch((why) => {

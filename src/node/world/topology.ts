@@ -1,5 +1,5 @@
 /**
- * The newest topology, arranged for look-ups. Replaced whole by epoch; what is not newer is ignored by the node.
+ * A topology, arranged for look-ups. The node replaces its view when a topology with a higher epoch arrives.
  *
  * A view never changes. One that follows another takes over its index (group-index.ts), and looks only at the slots that differ.
  */
@@ -36,27 +36,27 @@ export type { GroupPlace };
 export class TopologyView {
   private readonly byId = new Map<number, TableInfo>();
   private readonly byName = new Map<string, TableInfo>();
-  /** The manager's table, too. */
+  /** Unlike `byId`, this includes the manager's table. */
   private readonly allById: ReadonlyMap<number, TableInfo>;
   private readonly nodesById: ReadonlyMap<number, NodeInfo>;
   private readonly index: GroupIndex;
   private readonly dropped: ReadonlySet<number>;
-  /** Groups that were recovered: nearly always none. */
+  /** Groups that an operator has recovered (`talus slot recover`): nearly always none. */
   private readonly recoveries = new Map<number, RecoveryView>();
 
-  /** Groups that are or were desired on the node that asked last, which is always the same. Later views add to the same set. */
+  /** A cache for `placesOn`: groups that are or were desired on the node. Later views add to the same set. */
   private candidates: { readonly nodeId: number; readonly groupIds: Set<number> } | undefined;
   private desiredOn: { readonly nodeId: number; readonly places: readonly GroupPlace[] } | undefined;
 
-  /** Groups that are new since the view before, or may differ from what it had. */
+  /** Groups that are new since the previous view, or may have changed. */
   readonly differingGroupIds: readonly number[];
-  /** Groups that the view before knew, too, with other desired members. */
+  /** Groups whose desired members have changed since the previous view. */
   readonly changedGroupIds: readonly number[];
 
-  /** Another one where keys may have another slot. */
+  /** A hash of the tables' slot boundaries. When it changes, keys may belong to other slots. */
   readonly layout: number;
 
-  /** Undefined where nobody has made any: then everybody may do everything. Looked at for each request. */
+  /** Users by name; undefined if there are none, and then no rights are limited. Read for each request. */
   readonly users: ReadonlyMap<string, UserInfo> | undefined;
 
   constructor(
@@ -73,7 +73,7 @@ export class TopologyView {
       this.byId.set(table.tableId, table);
       this.byName.set(table.name, table);
     }
-    // An index is left behind once most of its groups are gone.
+    // A new index is built once most groups of the old one no longer exist.
     const slots = tables.reduce((sum, { groups }) => sum + groups.length, 0);
     const base =
       before !== undefined && before.index.size > 0 && before.index.size <= 2 * slots ? before : undefined;
@@ -110,7 +110,7 @@ export class TopologyView {
 
   static readonly empty = new TopologyView({ clusterId: '', epoch: 0, nodes: [], tables: [] });
 
-  /** What all nodes understand; an older PM doesn't say. */
+  /** The feature level that all nodes understand. An older PM doesn't publish one. */
   get featureLevel(): number {
     return this.topology.featureLevel ?? FIRST_LEVEL;
   }
@@ -119,7 +119,7 @@ export class TopologyView {
     return this.topology.epoch;
   }
 
-  /** None was learned yet: to say of a table that there is none, or of a password that it is wrong, would be a guess. */
+  /** True until the first topology is known. The node can't tell yet that a table is missing or a password is wrong. */
   get isUnknown(): boolean {
     return this.epoch === 0;
   }
@@ -128,7 +128,7 @@ export class TopologyView {
     return this.isUnknown ? undefined : this.topology;
   }
 
-  /** The keys that a group has, as its table says; undefined: it has all, or it is gone. */
+  /** The group's interval of positions; undefined if it is its table's only slot, or is not in the topology. */
   intervalOf(groupId: number): Interval | undefined {
     const place = this.place(groupId);
     return place === undefined || place.table.slots === 1 ? undefined : intervalOf(place.table, place.slot);
@@ -140,7 +140,7 @@ export class TopologyView {
     return place && meantBy(place.table, place.slot);
   }
 
-  /** It was merged into another, or its table was dropped. False also where this topology may be too old to know of it. */
+  /** Whether the group was merged into another, or its table was dropped. False if this topology may be too old to know the group. */
   isGone(groupId: number): boolean {
     if (this.place(groupId) !== undefined) return false;
     return (
@@ -158,7 +158,7 @@ export class TopologyView {
     const named = this.byName.get(word);
     if (named !== undefined || !/^\d{1,9}$/.test(word)) return named;
     const table = this.byId.get(Number(word));
-    // A database's id may be another one than its number, by which alone it is selected.
+    // A database is selected only by its number, which may differ from its table id.
     const number = table && databaseNumber(table);
     return number === undefined || number === Number(word) ? table : undefined;
   }
@@ -182,19 +182,19 @@ export class TopologyView {
     return this.topology.tables.flatMap((table) => [...changingGroups(table)]);
   }
 
-  /** The slot is to be split. */
+  /** The planned split of the group's slot, if any. */
   cutOf(groupId: number): Cut | undefined {
     const cuts = this.place(groupId)?.table.cuts;
     return cuts?.find((cut) => cut.groupId === groupId);
   }
 
-  /** The group is to be born by it. */
+  /** The planned split that will create the group, if any. */
   cutFor(sisterId: number): Cut | undefined {
     const all = this.topology.tables.flatMap(({ cuts = [] }) => cuts);
     return all.find((cut) => cut.sisterId === sisterId);
   }
 
-  /** The slot is to be merged with another: as the one that stays, or as the one that goes. */
+  /** The planned merge in which the group is the target or the source, if any. */
   mergeOf(groupId: number): Merge | undefined {
     const merges = this.place(groupId)?.table.merges;
     return merges?.find((merge) => merge.groupId === groupId || merge.guestId === groupId);
@@ -228,17 +228,17 @@ export class TopologyView {
       for (const [slot, group] of table.groups.entries()) yield { table, slot, group };
   }
 
-  /** Groups that an operator has told to go on with one member, and which. */
+  /** Groups that an operator has recovered, each with the member that goes on alone. */
   survivors(): Iterable<readonly [groupId: number, member: MemberId]> {
     return [...this.recoveries].map(([groupId, { survivor }]) => [groupId, survivor] as const);
   }
 
-  /** Its table was dropped, or it was given up: its data goes, without a question. */
+  /** Whether the replica's table was dropped, or the member was given up. It is then destroyed without a removal proof. */
   isOver({ tableId, groupId, memberId }: ReplicaDescriptor): boolean {
     return this.dropped.has(tableId) || this.isGivenUp(groupId, memberId);
   }
 
-  /** Lost for good, as an operator says: nobody listens to it. Asked for each message. */
+  /** Whether an operator has declared the member lost for good: its messages are ignored. Called for each message. */
   isGivenUp(groupId: number, member: MemberId): boolean {
     return this.recoveries.size > 0 && this.recoveries.get(groupId)?.givenUp.has(member) === true;
   }

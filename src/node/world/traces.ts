@@ -1,7 +1,8 @@
-/** Where a node's traces go: one span for each part of a request's way. */
+/** One step of a traced request, as measures/tracer.ts records it. */
 export interface Span {
+  /** The trace's id, then this span's id. */
   readonly context: Buffer;
-  /** The parent span; undefined: this span begins the trace. */
+  /** The parent span's context; undefined: this span begins the trace. */
   readonly parent: Buffer | undefined;
   readonly name: string;
   /** `server`: the request came from a client or another node. */
