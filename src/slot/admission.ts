@@ -3,8 +3,8 @@
  *
  *   1. `execute`: refused at once; answered by a trial; or a blocking command waits for an element (blocked/clients.ts)
  *   2. `enter`: locked, while units over several slots have its keys (requests/lock-queue.ts)
- *   3. `passedLocks`: held, while a read of its session is a barrier (requests/taken.ts)
- *   4. `admit`: a write is checked against WATCH and queued for the next entry; a read asks for its index (requests/requests.ts)
+ *   3. `passedLocks`: held, while an earlier read of its session blocks later writes (a *barrier*, requests/taken.ts)
+ *   4. `admit`: a write is checked against WATCH and queued for the next entry; a read asks for a read index (requests/requests.ts)
  *
  * A read that would wait at none of them may skip them all (`readNow`).
  *
@@ -118,7 +118,7 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
         this.admit(taken);
       }
     }
-    // Only the end of a barrier brings a lane here again.
+    // Without a barrier left, nothing would ever admit the requests that are still held.
     invariant(held.length === 0 || lane.barriers > 0, 'requests are held behind no barrier', {
       held: held.length,
     });
@@ -139,7 +139,7 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
     if (!this.slot.state.locks.isEmpty) this.lockQueue.logged(writes);
   }
 
-  /** Refuses all requests that are in no entry. */
+  /** Refuses all requests that are not in the log. */
   refuseOpen(why: RefusalReason): void {
     if (why === 'moved')
       for (const session of [...this.lockQueue.waitingSessions(), ...this.requests.lanes.busySessions()])
@@ -248,7 +248,7 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
     return kind === 'step' || size > 0 || isClosed || pause !== undefined || !this.slot.state.locks.isEmpty;
   }
 
-  /** Whether the keys that the client has watched are untouched. If so the write goes on without them: they are never logged. */
+  /** Whether the keys that the client has watched are untouched. If so, they are removed from the request: they are never logged. */
   private passesWatch(write: TakenWrite<R>): boolean {
     const { request } = write;
     const { watched = [], ...group } = request.group;
@@ -272,7 +272,7 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
   }
 }
 
-/** Whether a slot owns the keys of a request. Its keys change only when it is split or merged. */
+/** Whether a slot owns the keys of a request. A slot's keys change only in a split or a merge. */
 export function isHere(
   { initialInterval, mergeTarget, interval }: OwnKeys,
   machine: Pick<StateMachine<unknown>, 'keys'>,
@@ -285,7 +285,7 @@ export function isHere(
   const isWhole = !isEmptied && isSame(meant, all);
   if (group.kind === 'step') {
     const { step } = group;
-    // A slot that has left all its keys to another is about to go, and a unit's lock or commit would be lost with it.
+    // A slot that was merged into another is about to be removed, and a unit's lock or commit would be lost with it.
     if (isEmptied && bindsUnit(step)) return false;
     return isOfWholeSlot(step) ? isWhole : keysOfStep(step).every(isOwn);
   }

@@ -1,11 +1,10 @@
 /**
- * When each voter campaigns after a leader's node is gone: the remaining voters take turns, so that they don't collide. Pure: every voter
- * computes the same.
+ * When each voter campaigns after a leader's node has failed: the remaining voters take turns, so that they don't split the vote. Every
+ * voter computes the same order on its own.
  *
- * The voter that follows the leader in the ring of nodes comes first: it was sent every entry
- * at once (raft/deferred-followers.ts), and would refuse its vote
- * to others that lack the last ones. Async groups hold entries back from all alike; there a different voter comes first in each group, so
- * that a dead node's leaderships are spread.
+ * The voter that follows the leader in the ring of nodes comes first: it was sent every entry at once (raft/deferred-followers.ts),
+ * and would refuse its vote to others that lack the last ones. Async groups delay entries for all followers alike; there a different voter
+ * comes first in each group, so that a dead node's leaderships are spread.
  */
 import { votersOf } from '../raft/membership.js';
 import type { Configuration, MemberId } from '../raft/message.js';

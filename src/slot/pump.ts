@@ -4,8 +4,8 @@
  *
  * Save, then send: a vote, an ack or any other message that depends on a record is sent when the record's batch is durable.
  *
- * Entries are formed only when no batch is in flight or one just ended, so that what arrives while the disk works goes as
- * one entry a slot; everything else (votes, acks, followers' entries) goes to the binlog at once and shares its next batch.
+ * Entries are formed only when no batch is in flight or one just ended, so that the writes that arrive while the disk works become
+ * one entry per slot; everything else (votes, acks, followers' entries) goes to the binlog at once and shares its next batch.
  * A batch whose records may all be synced later is in flight only until it is written; the sync comes soon, or with the next batch that
  * wants one. Results of the disk and messages of peers are handled at once, as waiting for the next turn of the event loop costs more than the work.
  *
@@ -23,12 +23,12 @@ const RESTING_TICK_MS = 250;
 /** The same for resting slots that have no keys to expire, as far as is known. */
 const IDLE_TICK_MS = 1000;
 
-/** With a tick this late the event loop has stood still, and messages that peers sent meanwhile are not read yet. */
+/** A tick this late means that the event loop was blocked, and messages that peers sent meanwhile are not read yet. */
 const STOOD_STILL_MS = 100;
-/** Time to read these messages. */
+/** Time to read these messages, during which no peer counts as silent. */
 const CATCH_UP_MS = 200;
 
-/** Delay of a sync that may wait: half of the second that is promised, as the sync takes time itself. */
+/** Delay of a sync that may wait: async tables promise a sync within a second, and the sync takes time itself. */
 const SYNC_LATER_MS = 500;
 
 export class Pump<R> implements SlotPump<Slot<R>> {
@@ -112,8 +112,8 @@ export class Pump<R> implements SlotPump<Slot<R>> {
   }
 
   /**
-   * Whether a slot may begin to apply in this turn of the event loop, or others have used it up. The first slot always may. Otherwise one command with
-   * keys in all slots would hold up the node for as long as all its parts take.
+   * Whether a slot may begin to apply in this turn of the event loop: the first always may, others until the turn's budget is used up. Without this
+   * limit, one command with keys in all slots would block the node for as long as all its parts take.
    */
   mayApply(slot: Slot<R>): boolean {
     const nowMs = this.env.turnMs();
@@ -124,7 +124,7 @@ export class Pump<R> implements SlotPump<Slot<R>> {
     return false;
   }
 
-  /** Wakes a slot that only has something to propose: while that must wait, a turn would be useless. */
+  /** Wakes a slot that only has something to propose: it gets no turn while proposals wait for the batch in flight. */
   wakeToPropose(slot: Slot<R>): void {
     if (this.mayBegin || this.closed || !this.slots.has(slot)) return this.wake(slot);
     this.holding.add(slot);
@@ -196,11 +196,12 @@ export class Pump<R> implements SlotPump<Slot<R>> {
     });
   }
 
+  /** Whether new entries may be formed. */
   private get mayBegin(): boolean {
     return this.batchesInFlight === 0 || this.batchEnded;
   }
 
-  /** Proposes soon, but not in this callback: more that can go along may have arrived in this turn of the event loop. */
+  /** Proposes soon, but not in this callback: more writes for the same entries may have arrived in this turn of the event loop. */
   private proposeSoon(): void {
     if (this.holding.size === 0 || this.closed || !this.mayBegin) return;
     for (const slot of this.holding) this.woken.add(slot);
@@ -234,6 +235,7 @@ export class Pump<R> implements SlotPump<Slot<R>> {
     this.turnEnded();
   }
 
+  /** Wakes the slots that the previous turn left unfinished (`first` and `last`). */
   private takeUpLeft(): void {
     this.appliesFromMs = undefined;
     if (this.first.length > 0) {
@@ -289,7 +291,7 @@ export class Pump<R> implements SlotPump<Slot<R>> {
     });
   }
 
-  /** Nothing more is sent: what waits behind a failed batch depends on records that may be missing. */
+  /** Stops the pump: messages that wait for a failed batch depend on records that may be missing. */
   private fail(why: unknown): void {
     if (this.closed) return;
     this.close();

@@ -2,7 +2,7 @@
  * A replica's own side of a split or a merge of its slot (node/splits/splits.ts, merges.ts).
  *
  * The leader's replica is held before such a change is logged: new writes wait, and go into no entry yet, while reads still run. Once the change is
- * applied, each replica applies nothing more until its rows are handed over, or others are taken in, and reads wait, too (`Slot.mayRead`). Then
+ * applied, each replica neither applies entries nor serves reads (`Slot.mayRead`) until its node has handed the rows from one slot to the other. Then
  * the waiting requests are refused as `moved`, also those whose keys stay, and their clients' nodes route them again (node/routing/session-queue.ts).
  */
 import { maxOf } from '../lists.js';
@@ -31,6 +31,7 @@ export interface ReshapedSlot<R> {
 export class Reshaping<R> {
   /** True from `hold` until `letGo`. */
   isWaiting = false;
+  /** True from the `handoverDue` event until `done`, so that the node is asked only once. */
   private isAsked = false;
   /** True while requests wait for keys that the applied state doesn't own: committed entries that are not applied yet may change that. */
   hasMisdirected = false;
@@ -50,7 +51,7 @@ export class Reshaping<R> {
     return this.hasMisdirected || isChanging || isLeaving;
   }
 
-  /** True while the group's members must not change, or while unapplied entries may yet forbid it. */
+  /** True while the group's members must not change, because a split or a merge is under way, or may be in unapplied entries. */
   get isBusy(): boolean {
     const { expectedSource, mergeTarget, isChanging } = this.slot.state.own;
     return this.isWaiting || !this.knowsItsLog || isChanging || (expectedSource ?? mergeTarget) !== undefined;
@@ -95,7 +96,7 @@ export class Reshaping<R> {
     );
   }
 
-  /** The engine's meta, if the engine holds the state as it is now. */
+  /** The meta row of the last checkpoint; undefined if the state has changed since. */
   get writtenMeta(): StateMeta | undefined {
     const { applier, state, stored } = this.slot;
     const isWritten = stored?.meta.appliedIndex === applier.index && !applier.isMidEntry;

@@ -1,6 +1,6 @@
 /**
  * What a replica does for clients as its log and its role move on: asks for read indexes, runs reads, answers writes, sends messages and
- * invalidations, and refuses what a change of leader or of keys has overtaken.
+ * invalidations, and refuses waiting requests when the leader or the slot's keys change.
  *
  * Left out: how a request gets in (admission.ts), applying (applier.ts), and when the pump gives the slot its turn (slot.ts).
  */
@@ -53,7 +53,7 @@ export class Serving<R> implements ApplyListener<R> {
     this.slot.wake();
   }
 
-  /** Asks the core for a read index for all reads that have come since the last call. */
+  /** Asks Raft for a read index for all reads that have come since the last call. */
   askReadIndex(): void {
     const { requests, slot } = this;
     if (!requests.wantsReadIndex) return;
@@ -73,7 +73,7 @@ export class Serving<R> implements ApplyListener<R> {
     this.sendInvalidations();
   }
 
-  /** What is done before each write of an entry that this replica proposed; undefined for any other entry. */
+  /** The hook that runs before each write of an entry that this replica proposed; undefined for any other entry. */
   around(entry: BinlogEntry, isCommitted: boolean): RunHost<R> | undefined {
     const writes = this.requests.writesOf(entry);
     if (writes === undefined) return undefined;
@@ -130,13 +130,13 @@ export class Serving<R> implements ApplyListener<R> {
     this.proposals.lead(lastIndex);
   }
 
-  /** A snapshot has replaced the state. Reads may have waited for keys that it assigns to another slot: they are sent there. */
+  /** A snapshot has replaced the state. Waiting reads are refused and routed again, as it may assign their keys to another slot. */
   replaced(index: number): void {
     this.admission.refuseOpen('notLeader');
     this.requests.passed(index);
   }
 
-  /** Called when the slot has other keys than before. */
+  /** Called when a split or a merge has changed which keys the slot owns. */
   moved(): void {
     this.admission.refuseOpen('moved');
   }

@@ -74,7 +74,7 @@ export interface SlotDisks<S> {
 /** The other nodes. `slotServices` (node/replicas/open-replica.ts) implements this; `send` ends in node/peers/outbox.ts. */
 export interface SlotPeers<S> {
   send(slot: S, message: Message): void;
-  /** Whether the node can't be reached: a group doesn't wait for its members before it sleeps. */
+  /** Whether the node can't be reached: a group may then go to sleep without waiting for its members on that node. */
   isDown(nodeId: number): boolean;
   /** Announces that this node's event loop will be held up for this long. */
   announceBusy(forMs: number): void;
@@ -83,7 +83,7 @@ export interface SlotPeers<S> {
   readonly snapshots: SlotSnapshots<S>;
 }
 
-/** The ways to clients, on any node, for what is not the reply to a request. */
+/** Sends clients, on any node, what is not the reply to a request. */
 export interface SlotChannels extends BlockedChannels {
   /** Sends an entry's messages and key events to the clients that listen. */
   publish(groupId: number, notices: readonly Notice[]): void;

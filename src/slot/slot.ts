@@ -7,7 +7,7 @@
  *
  * The leader of an async group applies and answers once an entry is in its file. Raft counts it as saved only when it is synced,
  * so votes, commit and the followers' state are the same as in a quorum group, and so is a checkpoint: it is written once all that
- * it holds is committed. What this leader applied early and another leader's log cut is rolled back (early-apply.ts) and counted (lost-writes.ts).
+ * it holds is committed. If a newer leader replaces entries that were applied early, they are rolled back and counted as lost (async/).
  *
  * Left out: what commands mean (the machine), which requests are allowed (the router), where bytes go (the node).
  */
@@ -54,7 +54,7 @@ import type { SlotState } from './state/state.js';
 
 export type { SlotParts, SlotSettings };
 
-/** Its parts can't import this class. They see it through the interfaces that it implements. */
+/** The slot's components can't import this class, which imports them. They see it through the interfaces that it implements. */
 export class Slot<R>
   implements ServedSlot<R>, ApplierHost<R>, LoaderHost, InstallHost, EarlyApplyHost, ReshapedSlot<R>
 {
@@ -79,6 +79,7 @@ export class Slot<R>
   private readonly earlyApply: EarlyApply | undefined;
   private readonly tail: LogTail;
 
+  /** The last entry whose effects are in the engine. */
   private durableIndex: number;
   /** The engine's state of this slot: that of the newest complete checkpoint. */
   stored: StoredState | undefined;
@@ -163,7 +164,7 @@ export class Slot<R>
     this.admission.execute(request, expectedTerm);
   }
 
-  /** Answers how many other members have an entry of this group on disk. Refused when this replica doesn't lead. */
+  /** For WAIT: answers how many other members have an entry of this group on disk. Refused when this replica doesn't lead. */
   askAcks(question: AckQuestion): void {
     this.serving.askAcks(question);
   }
@@ -247,8 +248,8 @@ export class Slot<R>
   }
 
   /**
-   * Proposes one entry with all waiting writes, stamped now. Not before an entry of the own term is applied: until then there may be stamps of
-   * former leaders in the log that this clock has not seen, and slot time would go back.
+   * Proposes one entry with all waiting writes, stamped now. It waits until an entry of this leader's term is applied: until then the log may
+   * hold stamps of former leaders that this clock has not seen, and slot time would go back.
    */
   proposeWaiting(): void {
     if (this.mayBeReshaping && this.reshaping.isHeld) return;
@@ -317,7 +318,7 @@ export class Slot<R>
     return this.wantsSnapshot(message.term, message.mark.index);
   }
 
-  /** Closes the replica. Requests that are not in the log are refused; the others' outcome is unknown. */
+  /** Closes the replica. Requests that are not in the log are refused; the outcome of logged ones is unknown. */
   close(): void {
     this.isClosed = true;
     this.installs.close();
@@ -390,7 +391,7 @@ export class Slot<R>
     return membersOf(this.raft.status.configuration).filter((member) => nodeOf(member) === nodeId);
   }
 
-  /** Frees the log that is in the engine, except for this slot's share of the tail. */
+  /** Frees the entries that a checkpoint covers, except those kept for followers that lag (snapshot/log-tail.ts). */
   private releaseLog(): void {
     const upTo = this.tail.releasable(this.durableIndex, this.peers.snapshots.needed(this));
     if (upTo === 0 || this.reshaping.keepsLog) return;
@@ -513,7 +514,7 @@ export class Slot<R>
   }
 }
 
-/** Raft's settings for one group: what is bounded for the node is shared by its present slots. */
+/** Raft's settings for one group: the node's memory limit is divided among the slots that it has at the moment. */
 function raftSettings(
   { settings, shared }: Pick<SlotParts<unknown, unknown>, 'settings' | 'shared'>,
   { memberId, isAsync }: ReplicaDescriptor,

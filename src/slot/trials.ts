@@ -1,6 +1,6 @@
 /**
- * Writes that often change nothing, as scripts do: the leader runs them as a read first, and only those that would change something take a place
- * in the log.
+ * Writes that often change nothing, as scripts do: the leader runs them as a read first, and only those that would change something
+ * are logged.
  *
  * The results are remembered by script. After a trial that found a change, a number of calls go into the log at once, and twice as many after the next one:
  * a script that always writes hardly ever runs twice, and one that stops writing is noticed.

@@ -2,12 +2,12 @@
  * Applies a replica's log to its state: one entry after the other, each once, in a run that may stop for loads from the engine, and
  * for other work of the event loop.
  *
- * Entries come from three places. Raft hands out what is committed. On the leader of an async group those of its term come
- * earlier, once they are written here: applied *early*, they are settled when Raft hands them out as well. And after the state
- * went back to a checkpoint (early-apply.ts), what is committed behind it comes from the binlog once more.
+ * Entries have three sources. Raft hands out committed ones. The leader of an async group applies its own entries *early*, as soon as they
+ * are in its binlog file; they are *settled* when Raft hands them out as well. And after a rollback to a checkpoint (async/early-apply.ts),
+ * the committed entries after that checkpoint are read from the binlog again.
  *
- * Invariants: `index` grows by one, but for a jump or a step back that replaces the whole state; settled <= committed, in order, and
- * reported once each; an entry that was begun is finished, or the state is dropped.
+ * Invariants: `index` grows by one, unless a snapshot or a rollback replaces the whole state; only committed entries are settled, in order and
+ * once each; an entry that was begun is finished, or the state is dropped.
  * Left to slot.ts: when to apply (a follower acknowledges first), what follows from an entry, and whether what was applied early is still in the log.
  */
 import { invariant } from '../../assert.js';
@@ -25,20 +25,20 @@ export interface ApplierHost<R> extends Pace {
   readonly replicaId: number;
   readonly disks: {
     readonly binlog: Pick<Binlog, 'read'>;
-    /** `isUncommittedFull`: as much as allowed is applied that no checkpoint may write yet. */
+    /** `isUncommittedFull`: uncommitted changes, which no checkpoint may write yet, have reached their limit. */
     readonly checkpointer: { readonly isUncommittedFull: boolean };
   };
   readonly serving: ApplyListener<R>;
   /** True when no further entry may be begun. */
   mustWaitToApply(): boolean;
-  /** Called before it works on an entry. False: not in this turn of the event loop; a later turn is arranged. */
+  /** Called before the applier works on an entry. False: not in this turn of the event loop; a later turn is arranged. */
   mayApply(): boolean;
   /** Called when the entry is applied. `run` is set for commands. */
   entryApplied(entry: BinlogEntry, run: EntryRun<R> | undefined): void;
   /** Called when the entry is both committed and applied. */
   entrySettled(entry: BinlogEntry): void;
   wake(): void;
-  /** Continues in the next turn, behind the other slots. */
+  /** Continues in the next turn, after the other slots. */
   wakeLast(): void;
   fatal(why: unknown): void;
 }
@@ -69,9 +69,9 @@ export class Applier<R> {
   /** Applied entries up to here are committed. Larger than `index` while the state catches up from a checkpoint. */
   settledIndex: number;
   settledTerm: number;
-  /** Committed entries from Raft, all behind settledIndex. */
+  /** Committed entries from Raft, all after settledIndex. */
   private readonly committed = new Queue<BinlogEntry>();
-  /** Entries in the file, of the term that this replica leads. */
+  /** This leader's own entries that are in the binlog file, and may be applied early. */
   private written = new Queue<BinlogEntry>();
   /** Entries read from the binlog, up to settledIndex. */
   private replayed = new Queue<BinlogEntry>();
@@ -126,7 +126,7 @@ export class Applier<R> {
     const isLate = (this.written.last?.index ?? 0) > entries[0]!.index;
     // A committed entry may have been applied before this call.
     for (const entry of entries) if (entry.index > this.index) this.written.push(entry);
-    // A batch may be reported after the next one. Unsorted, the entries behind it would wait until they are committed.
+    // Batches may be reported out of order. Without sorting, the queue would be stuck until its entries are committed.
     if (isLate) this.written = new Queue([...this.written].sort((a, b) => a.index - b.index));
   }
 
@@ -155,7 +155,7 @@ export class Applier<R> {
     this.settledTerm = term;
   }
 
-  /** The state was replaced by an older one: settled entries behind it are applied again. */
+  /** The state was replaced by an older one: settled entries after `place` are applied again. */
   goBackTo(place: LogPlace): void {
     this.restart(place);
   }
@@ -275,7 +275,7 @@ export class Applier<R> {
     this.index = index;
     this.term = term;
     if (this.replayed.first === entry) this.replayed.shift();
-    // The entry may have come from another queue than the first of these.
+    // `written` may hold this entry even if it was taken from another queue.
     while ((this.written.first?.index ?? Number.POSITIVE_INFINITY) <= index) this.written.shift();
     this.settle();
     this.host.entryApplied(entry, run);

@@ -28,7 +28,7 @@ import { RangeCache } from '../state/ranges.js';
 import type { SlotState } from '../state/state.js';
 import { type Lives, WriteTxn } from '../state/write-txn.js';
 
-/** Expired keys that one entry removes. Results depend on it, so it is a part of the rules, as is `dueMost`. */
+/** Most expired keys that one entry removes. All replicas must agree on it, and on `dueMost`: a change needs a new feature level. */
 const DUE_REMOVED_MAX = 1000;
 
 /** A hook that the replica which proposed an entry runs before each of its groups; other replicas have none. */
@@ -48,6 +48,7 @@ export class EntryRun<R> {
   readonly ranges = new RangeCache();
   /** Number of expired keys that were removed. */
   expired = 0;
+  /** The run loads the entry's keys, then removes expired keys, then applies the groups. */
   private phase: 'keys' | 'due' | 'groups' = 'keys';
   /** Expiries that were taken out of the index, to be removed. */
   private due: readonly Due[] | undefined;

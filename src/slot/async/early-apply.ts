@@ -25,7 +25,7 @@ import { type LostWriteCount, LostWrites } from './lost-writes.js';
 import type { SaveBatch } from './save-batch.js';
 
 export type AsyncEvent =
-  /** Writes are lost that this replica had taken as a leader, answered or not. */
+  /** Writes that this replica had logged as a leader are lost, whether or not they were answered. */
   | { readonly kind: 'writesLost'; readonly count: LostWriteCount }
   /** The state is that of the last checkpoint again. */
   | { readonly kind: 'rolledBack' };
@@ -100,7 +100,7 @@ export class EarlyApply {
     this.beginRollback();
   }
 
-  /** Called after applying: more entries may be settled. */
+  /** Called after applying: newly settled entries may show which of the cut ones are lost. */
   decide(): void {
     const { raft, applier } = this.host;
     this.lostWrites.decide({ index: applier.settledIndex, term: applier.settledTerm }, raft);

@@ -1,9 +1,9 @@
 /**
  * Counts the writes that an async group has lost while this replica led it: entries of its own terms that another leader's replaced.
  *
- * An entry that is cut may come back, with a leader that has it. Its fate is known once an entry is committed at its index, or one of a
- * later term before it, since terms only grow along a log. It is counted then, and only once. After a snapshot its fate may stay unknown,
- * because the entries that the snapshot replaces can't be inspected.
+ * An entry that is cut off this log may come back, if a member that has it becomes leader. Its fate is known once an entry is committed at
+ * its index, or one of a later term before it, since terms only grow along a log. It is counted then, and only once. After a snapshot its
+ * fate may stay unknown, because the entries that the snapshot replaces can't be inspected.
  *
  * An entry's term shows which leader wrote it. This replica's terms are in the binlog (`led`), so that it also counts after a restart, as
  * far as its disk kept the entries. Not counted: entries lost with the page cache or the disk, and those that were cut and still undecided
@@ -40,7 +40,7 @@ export class LostWrites {
     private readonly counted: (count: LostWriteCount) => void,
   ) {}
 
-  /** Called when it leads in this term. Returns the own terms that still matter, to be saved: those that the uncommitted log has. */
+  /** Called when this replica is elected in `term`. Returns its own terms that still matter, to be saved: those that the uncommitted log has. */
   lead(term: number, uncommitted: readonly BinlogEntry[]): readonly number[] {
     const alive = new Set(uncommitted.map((entry) => entry.term));
     this.ownTerms = [...this.ownTerms.filter((own) => alive.has(own) && own !== term), term];

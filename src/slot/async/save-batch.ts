@@ -16,7 +16,7 @@ export class SaveBatch {
   readonly afterWrite: Then[] = [];
   /** Run when they are durable. */
   readonly afterSave: Then[] = [];
-  /** For slots without a record in this batch: run when earlier records are durable that were synced at once. They never wait for delayed syncs. */
+  /** For slots without a record in this batch: run when the syncs of earlier batches have ended. Delayed syncs are not waited for. */
   readonly afterEarlier: Then[] = [];
   private unhurried = 0;
 
@@ -35,7 +35,7 @@ export class SaveBatch {
   }
 }
 
-/** The records that the core wants saved. A hard state that may wait is saved with the next entries. */
+/** The records that Raft wants saved. A hard state that may wait is saved with the next entries. */
 export function recordsOf({ entries, hardState, mustSync }: Ready, replicaId: number): BinlogRecord[] {
   const records: BinlogRecord[] = [];
   if (entries.length > 0) records.push({ kind: 'entries', replicaId, entries });

@@ -46,7 +46,7 @@ export interface BlockedHost<R> {
   view(): View;
 }
 
-/** The ways to the nodes of blocked clients. */
+/** Sends notifications to the nodes of blocked clients. */
 export interface BlockedChannels {
   /** Reports to a client's node that an element has arrived. False: the node can't be reached now. */
   wakeClient(groupId: number, waiter: Waiter): boolean;
@@ -66,10 +66,12 @@ export interface Client<R> extends Waiter {
    * notified. `taking`: its command is on its way through the log.
    */
   state: 'looking' | 'waiting' | 'woken' | 'taking';
+  /** The line in which elements are set aside for this client. */
   promisedBy: Line<Client<R>> | undefined;
   /** An element arrived while the client's read was under way, so its lines must be checked again. */
   isMissing: boolean;
   wokenAtMs: number;
+  /** For a woken client: false if its node could not be reached. */
   isNotified: boolean;
 }
 
@@ -181,7 +183,7 @@ export class BlockedClients<R> {
     request.done(isFree ? outcome : { kind: 'done', replies: [this.rules.nothing] });
   }
 
-  /** The first of its keys that has something for it; `isFree`: more than is promised to others. */
+  /** The line of the first key with an element that the client may take (`isFree`), or else of the first with any element. */
   private supplyOf(client: Client<R>): {
     readonly line?: Line<Client<R>> | undefined;
     readonly isFree: boolean;

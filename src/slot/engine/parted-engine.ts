@@ -10,7 +10,7 @@
  * otherwise: all of them are read under each id, and filtered.
  *
  * Invariants: no row belongs to the parts of two states. A page lies in the part of its *home*, the position of the key that it was made for
- * (model/page-keys.ts). A renamed key keeps its pages, so they are copied before a split that would part them from it (node/splits/splits.ts).
+ * (model/page-keys.ts). A renamed key keeps its pages, so they are copied before a split that would separate them from it (node/splits/splits.ts).
  */
 import { invariant } from '../../assert.js';
 import { ByteReader, ByteWriter, packed } from '../../bytes.js';

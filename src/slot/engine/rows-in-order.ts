@@ -1,4 +1,4 @@
-/** Reads several ranges of an engine as one (parted-engine.ts): one after the other, or those of one source merged by their keys. */
+/** Reads several ranges of an engine as one, for parted-engine.ts: sources one after the other, and the ranges of a source merged by key. */
 import type { Engine, EngineIterator, EngineRange } from '../../storage/engine/engine.js';
 
 export interface Source {

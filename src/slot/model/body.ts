@@ -1,10 +1,10 @@
 /**
  * What a collection, or a long string, is made of, as plain immutable data in its key's record.
  *
- * A body has one *tree*, a sorted set two: its members in hash order (with their scores), and its scores in order. A hash of which fields
- * have ever expired has three (expiring-hash.ts). Small
- * collections hold their trees *inline*, as sorted arrays; larger ones are *paged*: the record holds the roots of B+trees whose pages
- * lie in the pool and the engine beside the records. A paged body stays paged until it is gone. A changed body is a new object.
+ * A body has one *tree*, a sorted set two: its members in hash order (with their scores), and its scores in order. A hash that has had
+ * field expiries has three (state/field-times.ts). Small collections hold their trees *inline*, as sorted arrays; larger ones are *paged*:
+ * the record holds the roots of B+trees whose pages lie in the pool and the engine beside the records. A paged body never becomes inline
+ * again. A changed body is a new object.
  *
  * A pair's key begins with the hash of its name (hash, set, members) or with the score (scores); see keys.ts. What is inline is kept
  * as JavaScript strings of one character a byte, as small strings are (cached-record.ts): found and copied without a call out of JavaScript.
@@ -48,7 +48,7 @@ export interface SortedBody {
   scores: InlinePairs | undefined;
 }
 
-/** A small hash of which some fields expire; see expiring-hash.ts. */
+/** A small hash of which some fields expire. `expiries` has their times by field, `deaths` the same by time (state/field-times.ts). */
 export interface ExpiringBody {
   readonly form: 'expiring';
   readonly members: InlinePairs;
@@ -153,6 +153,7 @@ export function bodyCount(body: Body): number {
 const PAIR_OVERHEAD_BYTES = 72;
 const ITEM_OVERHEAD_BYTES = 40;
 
+/** What a paged value counts for in memory, without its pages. */
 export const PAGED_BYTES = 320;
 
 export function isInlineSized(body: InlineBody, { inlineEntriesMax, inlineBytesMax }: BodyLimits): boolean {

@@ -45,7 +45,7 @@ export function incarnationOf(member: MemberId): number {
   return Math.floor(member / NODE_IDS);
 }
 
-/** The error for a member whose log lacks an entry that it has acknowledged: its disk was set back (raft/ready.ts). */
+/** The error for a member whose log lacks an entry that it has acknowledged: its disk has lost synced data (raft/ready.ts). */
 export function forgotten(
   acknowledged: Index,
   { lastIndex, term }: { lastIndex: Index; term: number },

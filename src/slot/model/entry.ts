@@ -4,8 +4,9 @@
  *   u8 version (1) | varint rules | u64 timeMs | u32 seedHigh | u32 seedLow | varint groups |
  *   per group: u8 kind (0 lone, 1 atomic) | varint commands | per command: varint argc | argc x (varint length, bytes)
  *
- * A group is what one client's request does (group.ts); a step of a unit, a split or a merge is written as a command, too (group-codec.ts). An entry without groups is a clock entry: it only moves slot time.
- * `rules` is the cluster's feature level at stamping, so that a changed handler cannot split replicas.
+ * A group is what one client's request does (group.ts); a step of a unit, a split or a merge is written as a command, too (group-codec.ts).
+ * An entry without groups is a clock entry: it only moves slot time.
+ * `rules` is the cluster's feature level when the entry was made, so that replicas of different releases apply it alike.
  */
 import { ByteReader, ByteWriter, FormatError } from '../../bytes.js';
 import type { Group } from './group.js';

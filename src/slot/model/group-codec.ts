@@ -1,10 +1,10 @@
 /**
- * Groups as lists of commands, which is how the log and nodes write them: a step as one command (step-codec.ts), and the user whose rights a script
- * has in front of its command:
+ * Encodes groups (group.ts) as lists of commands, for the log and for forwarding. A step becomes one command (step-codec.ts). If a user's rights
+ * limit a script, that user is written in front of its command:
  *
  *     mark  name  rights  eval ...       mark: one byte, 1, that begins no command's name. rights: as ACL writes them, without passwords
  *
- * Version 859279b writes them in the same way.
+ * The earlier release 859279b uses the same encoding, so it must not change.
  */
 import { FormatError } from '../../bytes.js';
 import type { CommandGroup, Group } from './group.js';

@@ -9,7 +9,7 @@ import type { ScriptUser } from './txn.js';
 export type Group = CommandGroup | StepGroup;
 
 export interface CommandGroup {
-  /** `atomic` publishes its effects whole; the commands of a `lone` group one by one. */
+  /** The commands of an `atomic` group take effect together, those of a `lone` group one by one. */
   readonly kind: 'lone' | 'atomic';
   readonly commands: readonly Argv[];
   /** For each command, the user whose rights limit its script; missing if none of them is limited. */

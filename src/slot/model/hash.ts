@@ -1,5 +1,5 @@
 /**
- * Where a key lives: hash14 as Redis Cluster computes it, and the slot of a table that covers it.
+ * A key's hash slot (`hash14`), as Redis Cluster computes it, and which slot of an unsplit table covers it.
  *
  * Written here and not taken from cluster-key-slot, which reads past an empty hash tag (`{}x}`) and sends such keys elsewhere
  * than Redis does. Part of the disk format, so never changed.

@@ -2,13 +2,14 @@
  * Byte layout of the engine's keys (docs/key-layout.md). Everything of one state shares the prefix `stateId`, and
  * records lie in hash order, so that dropping a state, scanning, counting a hash slot and splitting are ranges.
  *
- *   record   u32 stateId | u16 hash14 (< 0x4000) | u32 hash32 | escaped key | page (nothing for the record itself)
+ *   record   u32 stateId | u16 hash14 (< 0x4000) | u32 hash32 | escaped key
  *            in a table by range both hashes are 0, so that records lie in the order of their keys
  *   expiry   u32 stateId | u16 0x8000 | u64 expireAtMs | escaped key
  *   internal u32 stateId | u16 0xa000 | name
  *   meta     u32 stateId | u16 0xffff
  *   node     u32 0 | u8 area | u32 id          (state 0 is the node's own book-keeping)
  *
+ * Pages and reclaim rows are in page-keys.ts.
  * A key's bytes are escaped (00 -> 00 ff) and end with 00 01, so that no key is a prefix of another and order holds.
  */
 import { ofHalves, packed, unpacked } from '../../bytes.js';
@@ -91,7 +92,7 @@ export function rowName(key: Buffer, isByRange: boolean): Buffer {
   return keyWithoutState(recordKey(0, placeOf(key, isByRange), key));
 }
 
-/** The key and its place, out of a record's engine key. */
+/** Reads the client's key and its hashes out of a record's engine key. */
 export function parseRecordKey(bytes: Buffer): { readonly key: Buffer; readonly place: KeyHashes } {
   const place = { hash14: bytes.readUInt16BE(4), hash32: bytes.readUInt32BE(6) };
   return { key: unescapeKey(bytes, 10), place };
@@ -156,7 +157,7 @@ export function metaKey(stateId: number): Buffer {
   return areaKey(stateId, META_AREA);
 }
 
-/** All of a state: records, expiry index and meta. */
+/** All rows of a state. */
 export function stateRange(stateId: number): { readonly from: Buffer; readonly to: Buffer } {
   return { from: areaKey(stateId, 0), to: areaKey(stateId + 1, 0) };
 }

@@ -117,7 +117,7 @@ export function intervalOf(table: Slots, slot: number): Interval {
   return { from: first, to: last + 1 };
 }
 
-/** The interval that a request to the slot says it is meant for; undefined if the table was never split or merged. */
+/** The value for `SlotRequest.meant`: the slot's interval in this topology; undefined if the table was never split or merged. */
 export function meantBy(table: Slots, slot: number): Interval | undefined {
   return table.starts && intervalOf(table, slot);
 }

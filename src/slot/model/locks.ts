@@ -74,7 +74,7 @@ export class KeyLocks {
   /** True while no key is locked, in any of the three tables. A field, as every request asks for it. */
   isEmpty = true;
 
-  /** Like `isEmpty`, but also counts locks without keys, as a home has for a unit that changes only other slots' keys. */
+  /** Like `isEmpty`, but also counts locks without keys, which a unit takes in its home slot if it changes only other slots' keys. */
   get areNone(): boolean {
     return this.isEmpty && this.ordinals.size === 0;
   }

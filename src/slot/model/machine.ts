@@ -6,7 +6,7 @@ export type Argv = readonly Buffer[];
 
 export interface StateMachine<R> {
   read(view: View, argv: Argv, ctx: ReadContext): R;
-  /** `failed`: the handler broke; its effects are dropped, on every replica alike, and the reply is an error. */
+  /** `failed`: the command was refused or its handler threw; its effects are dropped, on every replica alike, and the reply is an error. */
   apply(txn: Txn, argv: Argv, ctx: WriteContext): { readonly reply: R; readonly failed: boolean };
   /** These two run a step of a unit, a split or a merge. A step never fails. */
   readStep(view: View, step: Step): R;

@@ -20,7 +20,7 @@ import { isByName, type Position } from './position.js';
 
 export const PAGE_AREA = 0x4000;
 const RECLAIM_AREA = 0x9000;
-/** Length of a home that is a hash slot; index, ordinal and page follow it. */
+/** Length of a page key's prefix (state id and home) where the home is a hash slot. */
 const HASH_HOME_BYTES = 6;
 const [GENERATION_BYTES, PAGE_BYTES] = [12, 4];
 
@@ -79,7 +79,7 @@ export function reclaimRange(stateId: number): EngineRange {
   return { from: bound(RECLAIM_AREA), to: bound(RECLAIM_AREA + 1) };
 }
 
-/** The prefix of a generation's page keys, with `moreBytes` of room behind it. */
+/** The prefix of a generation's page keys, with `moreBytes` of room after it. */
 function generationKey(stateId: number, generation: Generation, moreBytes: number): Buffer {
   const home = positionKey(stateId, PAGE_AREA, generation.home);
   const out = Buffer.allocUnsafe(home.length + GENERATION_BYTES + moreBytes);

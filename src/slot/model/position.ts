@@ -89,7 +89,7 @@ export function shown(position: Position): string {
 /** Markers in the encoding of a position; all hash slots are smaller. */
 const [NAME, END_OF_NAMES] = [0x8000, 0xffff];
 
-/** u16 hash slot, or u16 0x8000 | varint length | name, or u16 0xffff behind all names. */
+/** u16 hash slot, or u16 0x8000 | varint length | name, or u16 0xffff for the end of all names. */
 export function encodePosition(out: ByteWriter, position: Position): void {
   if (!isByName(position)) out.u16(position);
   else if (position === BEHIND_NAMES) out.u16(END_OF_NAMES);

@@ -68,7 +68,7 @@ export class SlotClock {
     this.leastAtMs = atMs;
   }
 
-  /** Called when a stamped entry is committed: if this member leads, its time is now the group's. */
+  /** Called when a stamped entry is committed: if this member leads, that makes its time the group's. */
   settled(): void {
     if (!this.isLeading) return;
     this.sharedAtMs = this.env.monotonicMs();
@@ -88,7 +88,7 @@ export class SlotClock {
     this.isFromFollower = !byLeader;
   }
 
-  /** Until `follow`, this member's stamps are slot time. */
+  /** Called on election: until `follow`, this clock defines slot time. `keysExpire`: whether any key of the slot has an expiry. */
   lead(keysExpire = true): void {
     if (this.isLeading) return;
     const atMs = this.env.monotonicMs();
@@ -125,7 +125,7 @@ export class SlotClock {
     return this.timeAt(this.env.monotonicMs());
   }
 
-  /** Slot time when the present request was taken up, or later. A result based on it counts only if the lease still holds afterwards. */
+  /** A cheaper `nowMs` that may be slightly old (`Env.latelyMs`). A result based on it counts only if the lease still holds afterwards. */
   latelyMs(): number {
     return this.timeAt(Math.max(this.atMs, this.env.latelyMs()));
   }

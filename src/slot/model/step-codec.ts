@@ -1,13 +1,13 @@
 /**
- * Steps as they are written in the log and between nodes: as commands whose names begin with a zero byte, which no client can send. That is
- * how version 859279b has them, except for `see`, `seen`, `names`, `quiet` and `transact`. No other file knows these names.
+ * Steps as they are written in the log and between nodes: as commands whose names begin with a zero byte, which no client can send. The
+ * earlier release 859279b writes them alike, except for `see`, `seen`, `names`, `quiet` and `transact`. No other file knows these names.
  *
  *   lock   unit terms key ...     terms: 1 or 0, whether it waits | `:` and how many keys, the last ones, are shared; nothing where none is
- *   rows   unit row ...           unit: empty for none. Without rows: confirm
- *   see    key ...
- *   seen   rows [mark keys] ...   rows, keys: a counted list
- *   names  unit from count hold   from: digits, or `=` and a name
- *   quiet  unit mark
+ *   rows   unit row ...           readRows, or without rows confirm. unit: empty for none
+ *   see    key ...                readKeys
+ *   seen   rows [mark keys] ...   compareKeys. rows, keys: a counted list
+ *   names  unit from count hold   listKeys. from: digits, or `=` and a name
+ *   quiet  unit mark              compareSlot
  *   commit unit effects [groupId effects] ...
  *   finish unit effects
  *   forget unit
@@ -19,7 +19,7 @@
  *   merge  interval groupId lives
  *   transact txn                  JSON
  *
- * Intervals, slots and numbers are written as in own-records.ts.
+ * The right column names the step (steps.ts) where its written name differs. Intervals, slots and numbers are written as in own-records.ts.
  */
 import { ByteReader, ByteWriter, FormatError } from '../../bytes.js';
 import type { MetadataTxn } from '../../cluster/metadata-slot.js';

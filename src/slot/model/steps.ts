@@ -160,7 +160,7 @@ export function changesInterval({ kind }: Step): boolean {
   return kind === 'split' || kind === 'leave' || kind === 'merge';
 }
 
-/** Whether the unit depends on this slot after the step, even if it has no key here, as may be so for its home. */
+/** Whether the step leaves a lock or a commit in this slot. A unit's home may get one without having any of the unit's keys. */
 export function bindsUnit({ kind }: Step): boolean {
   return kind === 'lock' || kind === 'commit';
 }

@@ -71,7 +71,7 @@ export interface Walk {
   readonly to?: ScanPosition | undefined;
   /** About how many keys one call returns. */
   readonly count: number;
-  /** From `to` down to `from`; of a table by range only. */
+  /** Walks from `to` down to `from`; only in a table by range. */
   readonly isBackwards?: boolean;
   /** A filter. Names that it rejects still count toward `count`, but may be left out of the result. */
   readonly wants?: WantedName | undefined;
@@ -264,7 +264,7 @@ export type PageNeed =
   | { readonly kind: 'range'; readonly walk: Walk }
   /** The next part of the expiry index. */
   | { readonly kind: 'expiries' }
-  /** A read met a key whose time has come but whose death is not logged yet: it waits for a clock entry. */
+  /** A read met an expired key, but no applied entry has a stamp that late: the read waits for a clock entry. */
   | { readonly kind: 'clock'; readonly untilMs: number }
   /** The run reads so many entries of collections without a break that the node must first announce its silence to its peers. */
   | { readonly kind: 'silence'; readonly entries: number }

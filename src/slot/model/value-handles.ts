@@ -185,6 +185,6 @@ export interface SparseBytes {
 export interface EditableSparseBytes extends SparseBytes {
   set(place: number, byte: number): void;
   write(place: number, bytes: Buffer): void;
-  /** Makes the value if there is none. `length`: a longer one than before adds zeros, a shorter one drops what is behind it. */
+  /** Makes the value if there is none. `length`: a longer one than before adds zeros, a shorter one truncates the bytes. */
   save(head: Buffer, length?: number): void;
 }

@@ -2,7 +2,7 @@
  * Decides whether a transaction may run whose client has watched keys (WATCH).
  *
  * The leader checks when it takes the transaction in. Earlier writes that are not applied yet count as touching the keys that they name, or
- * all keys if they name none. No write touches a key or field that expires: its expiry is compared with the entry's stamp (proposals.ts).
+ * all keys if they name none. A watched key or field that expires is caught later, by the entry's stamp (proposals.ts).
  */
 import { minOf } from '../../lists.js';
 import { type Group, keysOf, namesNoKey, type WatchedKeys } from '../model/group.js';

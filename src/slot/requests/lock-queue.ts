@@ -181,7 +181,7 @@ export class LockQueue<R> {
   }
 
   /**
-   * Whether this request would free a unit's keys at once. A new leader that isn't up to date says no: the step would wait here, and so would each
+   * Whether this request would free a unit's keys at once. False at a new leader that isn't up to date: the step would wait here, and so would each
    * repetition of it.
    */
   freesKeys(group: Group): boolean {
@@ -247,7 +247,7 @@ export class LockQueue<R> {
       one.taken.moveTo('arrived');
       this.check(one);
     }
-    // With a size of 0, requests go past this queue.
+    // A wrong `size` of 0 would let requests bypass this queue.
     const { size, waiting } = this;
     invariant(size === waiting.length, 'the lock queue has miscounted', { size, waiting: waiting.length });
   }

@@ -19,7 +19,7 @@ import type { ServedSlot } from './served-slot.js';
 import type { TakenRead, TakenWrite } from './taken.js';
 
 const NO_RANGES: RunRanges = new RangeCache();
-/** Reads that are answered at once cause no other activity, so they keep the Raft group awake: once in this time. */
+/** Raft doesn't see reads that are answered at once, so they wake its group explicitly, at most once in this time. */
 const IN_USE_MS = 100;
 
 export class Reads<R> {
@@ -92,9 +92,9 @@ export class Reads<R> {
 
   /**
    * Runs reads at their place in the log: right before a write that their session sent after them. Otherwise a client that pipelines reads
-   * and writes would wait for a round of the log at each change between them.
+   * and writes would wait for a commit at each change between them.
    *
-   * The place is as good as a read index: the write was proposed after the read arrived, in the same term. So every write that was answered
+   * That log position is as good as a read index: the write was proposed after the read arrived, in the same term. So every write that was answered
    * before the read arrived precedes it in the log, and no other leader can have answered anything in between. This holds once the write is
    * committed. The leader of an async group applies earlier, and therefore checks its lease.
    *

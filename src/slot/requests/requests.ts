@@ -19,7 +19,7 @@ import { type Lane, Lanes, type Taken, type TakenRead, type TakenWrite } from '.
 export interface RequestsListener<R> {
   /** The writes are appended to the log. Every request admitted from now on follows them. */
   logged(writes: readonly TakenWrite<R>[]): void;
-  /** A read is answered whose lane holds requests back. */
+  /** Called when a read is answered while its lane holds requests back. */
   readAnswered(lane: Lane<R>): void;
 }
 
@@ -34,7 +34,7 @@ export class Requests<R> {
   /** In the order of the log. Entries come and go at its ends, and a map would burden the garbage collector (see `Lanes`). */
   private readonly logged: LoggedEntry<R>[] = [];
   private asking: TakenRead<R>[] = [];
-  /** The reads of each round in flight. */
+  /** The reads of each read-index round in flight, by the round's context. */
   private readonly asked = new ChurnMap<number, TakenRead<R>[]>();
   private ready: TakenRead<R>[] = [];
   /** Number of requests here, those that lanes hold back included. */
@@ -57,7 +57,7 @@ export class Requests<R> {
     return taken.lane;
   }
 
-  /** Counts requests out that their lane had held back, and that go to the lock queue again. */
+  /** Stops counting held requests that go back to the lock queue. */
   giveBack(held: readonly Taken<R>[]): void {
     this.outstanding -= held.length;
   }
@@ -108,7 +108,7 @@ export class Requests<R> {
     // An entry of an earlier term at this index was cut off this log, but may survive on other members.
     const replaced = this.takeLogged(index);
     if (replaced !== undefined) this.giveUp(replaced);
-    // Those with higher indexes stay until their indexes are appended again, or applied.
+    // Entries with higher indexes stay until their indexes are appended again, or applied.
     const before = this.logged.findLastIndex((entry) => entry.index < index);
     this.logged.splice(before + 1, 0, { index, term, writes });
     this.admission.logged(writes);
@@ -296,7 +296,7 @@ export class Requests<R> {
     return isOpen(read);
   }
 
-  // The ends that all requests may come to.
+  // Time-outs and refusals, for reads and writes alike.
 
   /** Makes `expire` run by the deadline of a request that is being queued. */
   watchDeadline({ request }: Taken<R>): void {
@@ -326,7 +326,7 @@ export class Requests<R> {
     for (const read of lateReads) this.settleRead(read, { kind: 'refused', why: 'timeout' });
   }
 
-  /** Refuses all requests that are in no entry, as when leadership is lost. Logged writes stay until the log or their deadline decides. */
+  /** Refuses all requests that are not in the log, as when leadership is lost. Logged writes stay until the log or their deadline decides. */
   refuseOpen(why: RefusalReason = 'notLeader'): void {
     const { queued } = this;
     // Barriers may be loading. When the load ends, the state may have been replaced by one without their keys.

@@ -108,10 +108,11 @@ export class TakenRead<R> extends TakenRequest<R> {
  * Keeps the requests of one session (one client connection) in order, at one slot.
  *
  * A read waits for the session's earlier writes. A write normally doesn't wait: earlier reads that are still open when it is applied run
- * right before it (reads.ts). It does wait for reads that would hold up the whole slot there (*barriers*): those of all keys, and those
- * that wait for the disk.
+ * right before it (reads.ts). It does wait for reads that would hold up the whole slot if they ran there (*barriers*): reads of all keys,
+ * and reads that wait for the disk.
  */
 export class Lane<R> {
+  /** Unanswered reads; `barriers` counts the barriers among them. */
   readsOut = 0;
   barriers = 0;
   writesTaken = 0;

@@ -1,8 +1,8 @@
 /**
  * Installs a received snapshot as a replica's state and log: one commit point, the rest follows from it.
  *
- *   1. In the pump's turn, behind everything else of this replica, the mark goes to the binlog. Once it is synced the snapshot *is*
- *      the replica's state: the next start after a crash finishes what is left (states.ts). Until then the old one is.
+ *   1. In the pump's turn, after this replica's other records, a *mark* that names the snapshot goes to the binlog. Once it is synced the
+ *      snapshot *is* the replica's state: the next start after a crash finishes what is left (states.ts). Until then the old state counts.
  *   2. One synced engine batch: the pointer names the new state, and the old one is marked as garbage in its place.
  *   3. Memory switches, and Raft's log starts after the mark.
  *
@@ -23,7 +23,7 @@ export interface ReceivedSnapshot {
   readonly term: number;
   readonly stateId: number;
   readonly meta: StateMeta;
-  /** The resident part, loaded beforehand, so that the switch waits for nothing. */
+  /** The part of the state that is always in memory, loaded beforehand, so that the switch waits for nothing. */
   readonly resident: Resident;
 }
 
@@ -54,7 +54,7 @@ export type InstallOutcome = 'installed' | 'unwanted' | 'left';
 
 /** The installations of one slot, one after the other. */
 export class Installs {
-  /** True when the engine's pointer names the new state already: memory's older state must not be written over it. */
+  /** Set by a split: the engine's pointer names the new state already, and no checkpoint may write memory's older state over it. */
   isAwaited = false;
   /** True when a snapshot waits for its turn or is being installed: no further entry is begun. */
   waiting = false;

@@ -58,8 +58,8 @@ export class LogTail {
   }
 
   /**
-   * The newest index up to which the log may be freed when everything up to `durableIndex` is in the engine, and this slot's share and needed entries
-   * have to stay; 0: nothing new.
+   * The index up to which the log may be freed; 0: no further than before. Entries after `durableIndex`, this slot's share of the tail, and
+   * `needed` entries are kept.
    */
   releasable(durableIndex: number, needed: LogNeed): number {
     const tailBytes = this.nodeTailBytes / this.slotCount();

@@ -3,7 +3,7 @@
  *
  *   row = u32 key length | u32 value length | key without its state id | value
  *
- * A value may be 64 MiB and a chunk is at most a quarter of one: so a row may be spread over many chunks, and a large value
+ * A value may be 64 MiB and a chunk is at most 256 KiB: so a row may be spread over many chunks, and a large value
  * holds up nothing that travels beside it. The receiver holds one unfinished row, at most ROW_BYTES_MAX.
  */
 import { crc32c } from '@node-rs/crc32';

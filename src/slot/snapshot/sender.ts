@@ -77,6 +77,7 @@ export class SnapshotSender {
   why = '';
   /** True when it failed only because the member's node is receiving enough snapshots already. */
   busy = false;
+  /** The newest chunk that the receiver has on disk; -1 until it has accepted the transfer. */
   private written = -1;
   private sequence = 0;
   private installed = false;
@@ -199,7 +200,7 @@ export class SnapshotSender {
   }
 }
 
-/** Undefined when the slot has no checkpoint, and can't get one now. */
+/** Opens the slot's last checkpoint for reading. undefined when the slot has none, and can't get one now. */
 export async function openSnapshotView(
   engine: Engine,
   checkpointer: Checkpointer,
