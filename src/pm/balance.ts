@@ -1,11 +1,11 @@
 /**
  * Spreads leadership: which groups should get another leader, and on which node, so that nodes lead about equally many, of each table and overall.
- * Pure.
+ * Pure. balancer.ts uses it for running groups, and plan.ts for the first leaders of a new table.
  *
  * Leadership can go only where a replica is, so the way from a full node to an empty one may lead over others: A hands a group to B, and B another
  * one to C. Nodes are the vertices of a graph, "u leads a group that v could lead" the edges; a shortest path from a node to one that leads at least
- * two fewer improves the spread with the fewest transfers. When no such path is left, nothing better exists. Tables are evened one by one, then the
- * sum over tables is, along edges that leave each table as even as it was.
+ * two fewer improves the spread with the fewest transfers. When no such path is left, nothing better exists. Each table is evened first. Then the
+ * totals over all tables are evened, along edges that leave each table as even as it was.
  */
 import { grouped } from '../grouped.js';
 
@@ -92,7 +92,7 @@ class Board {
   even(movable: readonly GroupLeadership[], counts: Counts, allowed?: Allowed): void {
     const led = new Map([...counts.keys()].map((nodeId) => [nodeId, new Set<GroupLeadership>()]));
     for (const group of movable) led.get(this.leaderOf.get(group.groupId)!)!.add(group);
-    // A search may visit every node, and a move changes the edges of only two: the others are kept for the next search.
+    // A search may visit every node, and a move changes the edges of only two nodes: all other edges are cached for the next search.
     const known = new Map<number, readonly Edge[]>();
     const edgesOf = (from: number): readonly Edge[] => {
       if (!known.has(from)) known.set(from, this.edges(from, led.get(from)!, allowed));

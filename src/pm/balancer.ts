@@ -1,7 +1,7 @@
 /**
- * Decides when leaders move to other nodes, and how many at a time. balance.ts picks them; where all nodes lead equally many,
- * load-exchange.ts does. An operator may name a preferred leader: it gets all leaderships that it can have, under the same
- * conditions, and other nodes get them only while it is away.
+ * Decides when leaders move to other nodes, and how many at a time. balance.ts picks the leaders to move; once all nodes lead equally many
+ * groups, load-exchange.ts does. An operator may name a preferred node: it gets all leaderships that it can have, under the conditions below, and
+ * other nodes get them only while it is away.
  *
  * An election or a returning node must never set off a storm of transfers. So a leader is moved only when the group's members are the desired ones,
  * it has led for `SETTLED_MS`, and its successor has been up as long and is nearly caught up. After a transfer order the group is left alone for
@@ -79,7 +79,7 @@ export class Balancer {
     return grouped(orders, ({ groupId }) => this.nodeRegistry.leaderOf(groupId)!.nodeId);
   }
 
-  /** Groups that may not move count too, with their leader as the only choice. */
+  /** The group as input for balancing; empty without a leader. A group that must keep its leader counts too, with that node as its only target. */
   private leadership(
     tableId: number,
     group: GroupInfo,

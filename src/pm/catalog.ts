@@ -6,8 +6,8 @@
  * After a conflict or an unknown outcome the store is read back: the write has happened if the cluster record has its `commitId`.
  *
  * Commits run one after another. The copy only moves forward, by revision, and keeps answering reads while the store is unreachable. A store that
- * `talus pm move` has marked (home/mark.ts) has no state to read or to change. One that lacks a record of a table is not changed either, and the
- * last whole state, if there was one, still answers reads.
+ * `talus pm move` has marked (home/mark.ts) has no state to read or to change. A damaged store, which lacks one of a table's records, is not
+ * changed either; reads are then answered from the last complete state, if there was one.
  */
 import { invariant } from '../assert.js';
 import type { Env } from '../env.js';
@@ -41,7 +41,7 @@ export interface CatalogOptions {
   readonly env: Env;
   /** The compare that proves this PM's leadership; undefined while it doesn't lead. */
   fence(): StoreCompare | undefined;
-  /** Makes the initial metadata for an empty store. Absent: it starts as an empty cluster. */
+  /** Makes the initial metadata for an empty store. Absent: the store starts with an empty cluster. */
   readonly founding?: (() => State) | undefined;
   /** Called after every change of the state, whichever PM made it. */
   onState(state: State): void;
@@ -217,7 +217,7 @@ export class Catalog {
       else this.records.delete(write.key);
     }
     this.revision = revision;
-    // The state is decoded as on any other PM: the next change of a table is stored as its difference to these very objects.
+    // Decode the records as every other PM does: a table's next change is stored as a difference from the decoded objects (table-records.ts).
     this.rebuild();
   }
 
@@ -259,7 +259,7 @@ export class Catalog {
     if (state) this.publish(state);
   }
 
-  /** Damage is noted and not thrown: where nodes carry the manager, each of them would stop. */
+  /** Damage is recorded, not thrown: where nodes carry the manager, an exception here would stop every one of them. */
   private decoded(): State | undefined {
     try {
       const state = decodeState([...this.records.values()]);

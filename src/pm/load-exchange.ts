@@ -1,5 +1,5 @@
 /**
- * Which two slots should exchange their leaders, where each node leads equally many and one of them has much more to do. Pure.
+ * Picks two slots to exchange their leaders, when all nodes lead equally many slots but one node has much more load. Pure; used by balancer.ts.
  *
  * An exchange leaves the numbers of leaderships as they are, so it never works against balance.ts; and since it briefly interrupts both slots, it is
  * made only if it relieves the busiest node by much. Each call returns one exchange at most.
@@ -53,7 +53,7 @@ function hottest(groups: readonly LoadedLeadership[]): readonly LoadedLeadership
   return [...groups].sort((a, b) => b.load - a.load || a.groupId - b.groupId).slice(0, CANDIDATES_MAX);
 }
 
-/** Slots of the same table that could be led in exchange. */
+/** The least loaded slots of the same table that could swap leaders with `given`. */
 function coldestFor(
   given: LoadedLeadership,
   groups: readonly LoadedLeadership[],

@@ -203,8 +203,8 @@ export class Manager {
   }
 
   /**
-   * A PM that doesn't lead may lag behind: after a restart a node's copy is only as new as its last checkpoint. So it must not refuse a node that
-   * registered later. That node would not start, though the next election may need its vote.
+   * A PM that doesn't lead may lag behind: after a restart its replica of the metadata is only as new as the last checkpoint. So a node that
+   * registered later gets UNAVAILABLE. If refused for good, it would not start, though the next election may need its vote.
    */
   private knownNode(from: Omit<Registration, 'address'>): NodeRecord | undefined {
     const state = this.state();

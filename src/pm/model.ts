@@ -42,6 +42,7 @@ const VERSION_WITH_PARTS = 2;
 const VERSION_WITH_SPLITS = 3;
 /** Version of a store that `talus pm move` has marked. Earlier releases would ignore the mark and keep managing: this number stops them. */
 const VERSION_WITH_MARK = 4;
+/** Version of a store in which a table has change records (table-records.ts). */
 const VERSION_WITH_CHANGES = 5;
 /** How many ids of dropped tables are kept. A node that was down for more drops than this never deletes the data of the oldest. */
 export const DROPPED_TABLES_MAX = 10_000;
@@ -149,7 +150,7 @@ export function decodeState(records: readonly StoreRecord[]): State | undefined 
   invariant(version >= MODEL_VERSION && version <= VERSION_WITH_CHANGES, 'metadata of another version', {
     found: version,
   });
-  // The other records may be half written.
+  // While `talus pm move` fills this store, the other records may be incomplete.
   if (cluster.move?.kind === 'awaited') return { ...emptyState(cluster.clusterId), cluster };
   const under = (prefix: string): readonly StoreRecord[] =>
     records.filter(({ key }) => key.startsWith(prefix));
@@ -176,7 +177,7 @@ export function writesOf(
 ): readonly StoreWrite[] {
   const { dropTableId } = change;
   const stored = { records, changeCounts: after.cluster.changeCounts ?? {} };
-  // PMs are upgraded before the nodes, so the nodes' level holds for them, too.
+  // PMs are upgraded before the nodes, so every PM has at least the nodes' feature level.
   const takesChanges = featureLevelOf(after) >= TABLE_CHANGES_LEVEL;
   const writes = plainWrites(change);
   const counts = { ...stored.changeCounts };
@@ -325,8 +326,8 @@ function replaced<T>(list: readonly T[], item: T, idOf: (item: T) => number): re
 }
 
 /**
- * Gives all numbered databases the default user's password, whatever their own records say. A record keeps the password of the time when the
- * database was made, so that no earlier version finds it open.
+ * Gives all numbered databases the default user's password, whatever their own records say. A database's record still holds a password, possibly an
+ * outdated one, so that an earlier release doesn't take it for unprotected.
  */
 function withOwners(tables: readonly TableInfo[]): readonly TableInfo[] {
   const { passwordHash, olderPasswordHash } = tables.find(({ name }) => name === DEFAULT_TABLE_NAME) ?? {};

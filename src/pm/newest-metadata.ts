@@ -14,7 +14,7 @@ import type { StoreCompare } from './store.js';
 const HEARD_MS = 5000;
 /** The shorter wait for a node that the node which carries this PM can't reach either. */
 const UNREACHED_MS = 1500;
-/** The longest wait of a call for a PM that is elected to read the store. */
+/** How long a call waits for a newly elected PM to finish reading the store. */
 const READ_MS = 2000;
 const POLL_MS = 50;
 

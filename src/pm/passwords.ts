@@ -33,7 +33,7 @@ export interface PasswordChange {
 type Hashes = Pick<TableInfo, 'passwordHash' | 'olderPasswordHash'>;
 
 export class Passwords {
-  /** True while the configured password is being set, and once it is. */
+  /** True while the configured password is being set, and after that has succeeded. */
   private isConfiguredSet = false;
 
   constructor(

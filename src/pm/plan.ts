@@ -1,11 +1,11 @@
 /**
  * Which nodes shall hold a new table's slots. Pure and deterministic.
  *
- * Two members never share a machine where nodes name theirs; hosts and zones are shared only if there are too few.
+ * Two members of a slot never share a machine, if the nodes name their machines; hosts and zones are shared only if there are too few.
  *
- * A set is picked member by member. The criteria, in order of priority:
+ * A *set* is the nodes of one slot. It is picked member by member. The criteria, in order of priority:
  *   1. zones, then hosts: as few copies as possible share one;
- *   2. load: nodes with fewer replicas first, so that counts differ by at most one wherever 1 leaves a choice;
+ *   2. load: nodes with fewer replicas first, so that counts differ by at most one wherever criterion 1 leaves a choice;
  *   3. shared sets: nodes that have shared fewer sets with the members, so that what a dead node led spreads over all others
  *      and not over the same two;
  *   4. the smaller node id.
@@ -43,6 +43,7 @@ export interface PlacementRequest {
 }
 
 export interface Candidate extends PlacementNode {
+  /** Replicas on the node: those of other tables, and those planned so far. */
   load: number;
   /** How many sets of this table it shares with each other node. */
   readonly setsShared: Map<number, number>;

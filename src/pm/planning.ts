@@ -1,14 +1,14 @@
 /**
  * Changes that the leading PM makes by itself, in one loop: each planner in its turn names the next change that it wants, which is then committed.
  *
- * The planners, in their order: copies/renewals.ts (damaged members), copies/repairs.ts (replicas of lost nodes), slots/slot-changes.ts (splits and merges that
- * are under way), copies/growth.ts (missing copies), slots/growth.ts (which slots to split or merge), moves/mover.ts (what operators have asked for).
+ * The planners, in their order: copies/renewals.ts (damaged members), copies/repairs.ts (replicas of lost nodes), slots/slot-changes.ts (splits and
+ * merges under way), copies/growth.ts (missing copies), slots/growth.ts (which slots to split or merge), moves/mover.ts (operators' moves of copies).
  *
  * A planner decides on the state and on what the nodes report, and is asked again inside the commit, on the newest state. So a PM that dies leaves
  * nothing half done: the next one plans from the present state. Each planner gets one change per round, so that none holds up the others.
  *
- * A planner whose invariant breaks is not asked again. It has changed nothing, and where nodes carry the manager, stopping the process would stop
- * one node after the other: each next manager plans from the same state.
+ * A planner whose invariant breaks is not asked again. The process keeps running: the planner has changed nothing, and where nodes carry the manager,
+ * each new leader would plan from the same state and stop in turn.
  */
 import { InvariantError } from '../assert.js';
 import type { Env } from '../env.js';

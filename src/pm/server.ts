@@ -1,6 +1,6 @@
 /**
- * PM put together: store, manager, leadership, and the gRPC and HTTP ports. Everything is handed in but the ports, so that
- * a test runs the same parts on a store of its own.
+ * PM put together: store, manager, leadership, and the gRPC and HTTP ports. A PM process (process.ts) and a node (in-node.ts) both start it,
+ * and hand in the store and the environment, as tests do.
  */
 import { Server } from '@grpc/grpc-js';
 import { ReflectionService } from '@grpc/reflection';
@@ -88,6 +88,7 @@ const SERVER_OPTIONS = {
 export async function startPmServer(config: ServerSettings, parts: PmParts): Promise<Pm> {
   const { security } = parts;
   const server = new Server(SERVER_OPTIONS);
+  // A second server on the same port, for new machines that have no certificate yet (services/joins.ts).
   const uncertified = config.tlsCaKeyFile === undefined ? undefined : new Server();
   const { host } = config;
   const what = 'the gRPC port of PM';

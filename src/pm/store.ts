@@ -1,10 +1,10 @@
 /**
- * Where PM keeps what must not be lost: a small revisioned map, after etcd's model. The fifth seam: etcd for real, one database for a laptop
- * (stores/embedded.ts), a shared map in the simulator. One contract test covers them all.
+ * Where PM keeps what must not be lost: a small revisioned map, after etcd's model. It is implemented by etcd (stores/etcd.ts), a local
+ * LevelDB (stores/embedded.ts), a slot in the nodes (stores/slot.ts), and a shared map in the simulator.
  *
  * Guarantees that PM relies on:
  *   - The revision grows with every committed transaction; a record bears the revision of its last change.
- *   - A transaction is atomic and durable when it answers `committed`, and has done nothing when it answers `conflict`.
+ *   - A transaction is atomic and durable when it answers `committed`, and has done nothing when it answers `conflict` (but see stores/etcd.ts).
  *   - A StoreError leaves the outcome of a transaction unknown; nothing here retries one.
  *   - A watch reports every change in order. When it cannot (a lost connection, compacted history) it restarts with a full snapshot: `onSnapshot`.
  *   - At most one candidate holds the leader's key; its record's revision fences every write of the one elected.
@@ -42,7 +42,7 @@ export type StoreChange =
   | { readonly kind: 'delete'; readonly key: string; readonly revision: number };
 
 export interface WatchHandlers {
-  /** First, and again whenever changes may have been missed. */
+  /** Called first, and again whenever changes may have been missed. */
   onSnapshot(view: StoreView): void;
   /** The changes of one or more transactions, in order. */
   onChanges(changes: readonly StoreChange[]): void;
@@ -88,7 +88,7 @@ export class StoreError extends Error {
 
   constructor(
     message: string,
-    /** True if the store refused the write with a reason: retrying won't help, and only an earlier attempt whose answer was lost may have happened. */
+    /** True if the store refused the write with a reason. Retrying won't help; only an earlier attempt whose answer was lost may have happened. */
     readonly isRefusal = false,
   ) {
     super(message);

@@ -8,14 +8,14 @@
  *   meta/tables/<id>            the table, `groups` empty
  *   meta/groups/<id>/<part>     `GROUPS_A_RECORD` rows, in slot order
  *
- * A record of the first form that is too large by now takes the second when the table is next written whole.
+ * A table that has outgrown the first form gets the second when it is next written whole.
  *
  * A large table is not written whole for each split, merge or move. Changes (cluster/table-change.ts) lie on top of it, each on the one before:
  *
  *   meta/changes/<id>/<number>  from 1 on; the cluster record says how many there are
  *
- * Each takes at most half the room of what lies below it. One that would take more is joined with the one below, and at the bottom the table is
- * written whole. So a table has some ten of them at most, few enough for one transaction of etcd, and a changed slot is written about as often.
+ * Each change record is at most half the size of the layer below it. A larger one is merged with the change below, or at the bottom the table is
+ * written whole. So a table has at most about ten, few enough for one transaction of etcd, and a changed slot is rewritten about ten times.
  */
 
 import { invariant } from '../assert.js';
@@ -57,7 +57,7 @@ interface ChangeRow extends Omit<TableChange, 'groups' | 'starts'> {
   readonly starts: readonly (readonly [slot: number, at: Position])[];
 }
 
-/** The table as it was written whole, or as it is after one of its changes, and the length of the records that say so. */
+/** The table as it was written whole, or as it is after one of its changes. `length` is the size of this layer's own records. */
 interface Layer {
   readonly table: TableInfo;
   readonly length: number;
@@ -131,7 +131,7 @@ function layersOf(tableId: number, stored: StoredTables): readonly Layer[] {
   const table = decodeOwn(own, []);
   const recordOf = (key: string): StoreRecord =>
     stored.records.get(key) ?? damaged(table, `its record ${key} is missing`);
-  // The number of slots says which parts count: 859279b left emptied ones in the store.
+  // The number of slots says which parts count: the build of commit 859279b left obsolete parts in the store.
   const parts = table.groups.length > 0 ? [] : partKeys(table).map(recordOf);
   const layers = [wholeLayer(own, parts)];
   for (const key of changeKeysOf(tableId, stored)) layers.push(changedLayer(recordOf(key), [layers.at(-1)!]));
@@ -157,8 +157,8 @@ const changedLayer = cached(({ value }, [below]: readonly Layer[]): Layer => {
 });
 
 /**
- * Caches `decode` while the record and what else it reads are the same objects. Every PM decodes all records after each change, and tables that stay
- * must remain the same objects: that is how the change for the nodes is found.
+ * Caches `decode` while the record and what else it reads are the same objects. Every PM decodes all records after each change, and unchanged
+ * tables must remain the same objects: the topology change for the nodes is found by comparing object identity.
  */
 function cached<Input, T>(
   decode: (record: StoreRecord, inputs: readonly Input[]) => T,
@@ -173,7 +173,7 @@ function cached<Input, T>(
   };
 }
 
-/** Rows beyond the last slot don't count: 859279b read those of emptied parts back, and stored them again. */
+/** Ignores rows beyond the last slot: the build of commit 859279b read the rows of obsolete parts back, and stored them again. */
 function complete(table: TableInfo): TableInfo {
   const { slots, groups } = table;
   if (groups.length < slots) damaged(table, `its records hold ${groups.length} of its ${slots} slots`);

@@ -46,7 +46,7 @@ export interface NodeRegistryView extends CopiesView {
   votersOf(groupId: number): readonly GroupMember[] | undefined;
 }
 
-/** A table has one slot until it outgrows it: no command on a small table ever spans several. */
+/** A table starts with one slot and is split as it grows, so no command on a small table spans several slots. */
 export const SLOTS_DEFAULT = 1;
 const REPLICAS_DEFAULT = 3;
 
@@ -135,8 +135,8 @@ function leadershipsOf(state: State, view: PlacementView): readonly GroupLeaders
 }
 
 /**
- * Gives each of the table's groups `wanted` desired members, or as many as there are machines for; undefined when they are desired already,
- * whether their copies are there yet or not.
+ * Gives each of the table's groups `wanted` desired members, or as many as there are machines for. Undefined when that many are desired
+ * already, whether or not their copies exist yet.
  * Members that stay keep their incarnation. A node that is added is always a new member, also where it held the group before.
  */
 export function resizeOf(

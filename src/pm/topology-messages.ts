@@ -1,4 +1,4 @@
-/** The messages that bring nodes to a topology. Most nodes have the same older one, so the last message is kept for the next node. */
+/** Encodes topology updates for services/placement.ts. Most nodes have the same previous topology, so the last message is cached. */
 
 import type { Topology } from '../cluster/topology.js';
 import { changeBetween } from '../cluster/topology-change.js';

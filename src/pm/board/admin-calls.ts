@@ -10,7 +10,7 @@ import {
   type UntypedServiceImplementation,
 } from '@grpc/grpc-js';
 
-/** The methods that the page may call. It reads through the board's views. */
+/** The admin methods that the page may call. None is a read: the page reads through the board's views. */
 const ACTIONS: readonly string[] = [
   'ActivateNode',
   'CancelOperation',

@@ -121,7 +121,7 @@ export class Board {
   }
 
   private async elsewhere(leader: string, metadata: Session['metadata']): Promise<Elsewhere> {
-    // The call is forwarded to the leader. If that can't be asked, this PM answers for itself; an earlier version has no board.
+    // The call is forwarded to the leader. If the leader is unreachable, this PM answers with its own URL. A leader without a board refuses.
     const answer = await this.options.admin.call('GetBoard', {}, metadata).catch(() => ({ url: '' }));
     const { url } = answer as { readonly url: string };
     return { leader, leadingBoard: url === this.options.url() ? '' : url };

@@ -1,7 +1,7 @@
 /**
  * What commands did in the last hour, minute by minute, of all nodes together: calls, failures, latencies, errors by their code.
  *
- * Bounds: `MINUTES` times `COMMANDS_MAX` times a kilobyte of latencies, 6 MB at most; a cluster uses some twenty commands.
+ * Memory is bounded: `MINUTES` times `COMMANDS_MAX` histograms of a kilobyte, 6 MB at most. A typical cluster uses some twenty commands.
  */
 import type { Activity, CommandActivity } from '../../cluster/activity.js';
 import { Latencies } from './latencies.js';

@@ -2,7 +2,7 @@
  * The commit indexes that a table's slots had a few seconds ago. Nodes report at different moments, so under load each follower's last report is
  * behind its leader's newest one. A follower lags if it is behind where the leader was some reports ago.
  *
- * Kept for the table that was looked at last: a number or two for each of its slots.
+ * details.ts computes the board's lag from it. Only the table that was viewed last is tracked, in two samples.
  */
 import type { AdminSlot } from '../../rpc/admin-wire.js';
 

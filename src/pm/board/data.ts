@@ -2,7 +2,7 @@
  * Reads keys and values for the board, with read-only commands, over a node's ordinary port and with the password that the user of the page gave: it
  * comes with each request, is handed to the node, and kept nowhere. So a user sees what any client with that password could.
  *
- * Everything is paged: so many keys, so many elements, so many bytes of a string at a time.
+ * Keys, elements of collections and bytes of strings are all read in pages of limited size.
  */
 import { pushAll } from '../../lists.js';
 import { type PlainReply, RespClient, RespError } from './resp-client.js';

@@ -37,7 +37,7 @@ export class Latencies {
   }
 }
 
-/** Percentiles of each step. Counts are kept for the present step only: a late report counts there. */
+/** Percentiles of each time step (series.ts). Only the present step has a histogram, so a late report counts toward that step. */
 export class LatencySeries {
   readonly p50 = new Series();
   readonly p99 = new Series();

@@ -21,6 +21,7 @@ export class RespClient {
   private readonly decoder = new ReplyDecoder({ ...DEFAULT_DECODER_LIMITS, replyBytesMax: REPLY_BYTES_MAX });
   /** Requests that have no answer yet, oldest first. */
   private readonly waiting: { resolve(answer: PlainReply): void; reject(why: Error): void }[] = [];
+  /** Why the connection has ended; undefined while it is open. */
   private over: Error | undefined;
 
   private constructor(private readonly socket: Socket) {

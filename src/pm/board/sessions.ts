@@ -2,11 +2,11 @@
  * Access to the board, by the same rule as for the admin API: where that requires the cluster token, the board asks for it once, and keeps a session
  * in memory. Each request checks that the token is still valid.
  *
- * Against other sites' pages, which a browser lets send requests here:
- *   Host       without a login only this machine's own names are answered, so that no other name can be turned to this address (DNS
- *              rebinding). With one, the cookie belongs to the name that it was given under.
- *   Origin     what changes something must come from a page of this very origin, and bear a token that only such a page can have read.
- *   cookie     SameSite=Strict, out of reach for scripts. One that was given over TLS is never sent without.
+ * A browser lets other sites' pages send requests here. The defences are:
+ *   Host       where no login is needed, only loopback names are answered, against DNS rebinding. Where one is needed, the browser sends the
+ *              cookie only to the host name that set it.
+ *   Origin     a request that changes something must come from a page of this origin, with a CSRF token that only such a page can have read.
+ *   cookie     it is SameSite=Strict and HttpOnly. A cookie that was set over TLS is never sent without TLS.
  */
 import { TLSSocket } from 'node:tls';
 import { Metadata } from '@grpc/grpc-js';
@@ -24,7 +24,7 @@ export interface SessionsOptions {
 }
 
 export interface Session {
-  /** Must come with every request that changes something. */
+  /** The CSRF token, which must come with every request that changes something. */
   readonly token: string;
   /** Credentials for the admin API. */
   readonly metadata: Metadata;
@@ -117,7 +117,7 @@ export class Sessions {
     return `${this.cookieName(head)}=${id}; Path=/board; HttpOnly; SameSite=Strict${isOverTls(head) ? '; Secure' : ''}`;
   }
 
-  /** Browsers let no page without TLS replace a secure cookie, so the two have different names. */
+  /** Browsers let no page without TLS replace a secure cookie, so the secure and the plain cookie have different names. */
   private cookieName(head: RequestHead): string {
     return `${isOverTls(head) ? '__Secure-' : ''}talus-board-${this.options.port()}`;
   }

@@ -32,7 +32,7 @@ export interface SiteOptions {
 export interface BoardSite {
   readonly board: Board;
   readonly http: BoardHttp;
-  /** The admin API, with the board's own call. */
+  /** The admin API's handlers, with the board's own calls added. */
   readonly handlers: UntypedServiceImplementation;
   /** The port that was bound; set before the first request. */
   httpPort: number;

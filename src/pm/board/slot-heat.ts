@@ -1,6 +1,6 @@
 /**
- * How many commands each part of a table has run in the last hour: a row for one slot, or for some that lie side by side where a table has
- * more than `ROWS_MAX`. So it takes 60 KiB a table, whatever the number of slots, and `TABLES_MAX` tables are kept.
+ * How many commands each part of a table has run in the last hour: the board's heat map. A row is one slot, or several with consecutive numbers
+ * if the table has more than `ROWS_MAX`. So a table takes at most 60 KiB, whatever its number of slots; `TABLES_MAX` tables are kept.
  */
 import type { SlotActivity } from '../../cluster/activity.js';
 import type { TableInfo } from '../../cluster/topology.js';
@@ -16,6 +16,7 @@ type TableGroups = Pick<TableInfo, 'tableId'> & { readonly groups: readonly { re
 export class SlotHeat {
   private readonly rows = new Map<number, readonly Series[]>();
   private tables: readonly TableGroups[] | undefined;
+  /** The row of each group, by group id. */
   private places = new Map<number, Series>();
 
   /** `tables` are the present tables. The rows are reassigned whenever it is another array object. */
@@ -28,7 +29,7 @@ export class SlotHeat {
     }
   }
 
-  /** Rows from the first slot to the last; none while nothing of the table was counted. */
+  /** Rows from the first slot to the last; none until the next report after the table was made, or beyond `TABLES_MAX` tables. */
   of(tableId: number): readonly Series[] {
     return this.rows.get(tableId) ?? [];
   }

@@ -72,6 +72,7 @@ export interface NodePresent {
   readonly clients: number;
   readonly diskFreeBytes: number;
   readonly diskBytes: number;
+  /** Why clients should not use the node now; empty: they may. */
   readonly waitsFor: string;
 }
 
@@ -83,6 +84,7 @@ export interface TableRow {
   readonly mode: 'quorum' | 'async';
   readonly passwords: 0 | 1 | 2;
   readonly keys: number;
+  /** Slots without a leader, and slots in which a new member is still getting its copy. */
   readonly leaderless: number;
   readonly changing: number;
 }
@@ -211,7 +213,7 @@ export interface ValuePage {
   readonly type: string;
   /** -1: it never expires. */
   readonly ttlMs: number;
-  /** Bytes of a string, elements of everything else. */
+  /** Bytes of a string, filter or sketch; elements of everything else. */
   readonly size: number;
   /** Rows of one, two or more cells: what they are depends on the type. */
   readonly rows: readonly (readonly string[])[];

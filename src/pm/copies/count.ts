@@ -1,5 +1,5 @@
 /**
- * How many copies each slot of a table has: as many as were asked for, or as many as there are machines for until others join. Pure.
+ * How many copies each slot of a table has: as many as were asked for or, until more machines join, as many as fit on the present ones. Pure.
  *
  * A table can also be made while a node is down. Some members of its slots are then down, but never the majority of any slot.
  */
@@ -38,6 +38,7 @@ export function homesFor(wanted: number, state: State, view: NodesAlive): Homes 
     (node) => node.draining !== true && !view.isAlive(node.nodeId) && held.has(node.nodeId),
   );
   const here = placesOf(homes);
+  // With at most `2 * here - 1` copies, those on living machines are a majority.
   const copies = copiesFor(wanted, Math.min(placesOf([...homes, ...away]), 2 * here - 1));
   for (const node of away) {
     if (placesOf(homes) >= copies) break;

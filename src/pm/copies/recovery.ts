@@ -3,8 +3,8 @@
  * and says what is lost with the others; the decision is saved in the metadata.
  *
  * Raft can't tell nodes that are lost from nodes that can't be reached, so an operator has to decide. The remaining copy with the most up-to-date
- * log, by Raft's rule, is the survivor; its node acts when it gets the topology (node/replicas/survivors.ts). The lost copies no longer count. Those
- * that are alive stay desired, under new incarnations, and the slot gets further copies as machines join (growth.ts).
+ * log, by Raft's rule, is the survivor; its node acts when it gets the topology (node/replicas/survivors.ts). The lost copies no longer count. Other
+ * living nodes of the slot stay desired, under new incarnations, and the slot gets further copies as machines join (growth.ts).
  */
 
 import { invariant } from '../../assert.js';
@@ -99,7 +99,7 @@ export function recoveryOf(state: State, tableName: string, slot: number, view: 
   return { change: { putTable: { ...table, groups } }, survivorNodeId: nodeId, text };
 }
 
-/** The remaining copy whose last log entry is the newest: it has the highest term and, within that, the highest index. Among equals a voter's copy wins. */
+/** The remaining copy with the newest last log entry, by term and then by index. Among equals a voter's copy wins. */
 function freshest(group: GroupInfo, voters: readonly GroupMember[], view: CopiesView): Copy | undefined {
   const isVoter = ({ member }: Copy): boolean => hasMember(voters, member);
   const order = (one: Copy, other: Copy): number =>

@@ -4,7 +4,7 @@
  *
  * One node at a time, and none while several are down: that looks like a network partition, or a site without power, and moving all data about would
  * make it worse. The time counts from when this PM, while leading, first saw the node as the only one down, so a new leading PM waits the whole time
- * again. So does the last node to boot after an outage, unless it had been down alone for half of the time before.
+ * again. The count also starts over if a second node goes down, unless half of the time has passed by then.
  */
 import type { Env } from '../../env.js';
 import { PmError } from '../errors.js';

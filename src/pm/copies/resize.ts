@@ -1,7 +1,7 @@
 /**
  * Which nodes shall hold a table's slots when each slot gets more replicas, or fewer. Pure and deterministic.
  *
- * A set only gains or only loses members. New ones are chosen as for a new table (plan.ts): by zones, hosts, load and shared sets, and never on the
+ * A slot only gains or only loses members. New ones are chosen as for a new table (plan.ts): by zones, hosts, load and shared sets, and never on the
  * machine of another member. Those that go are chosen the other way round: dead nodes first, then those that have no vote yet (so that taking back a
  * change undoes it and moves nothing), then those that share a zone or a host, then the fullest. Choosing slot by slot can leave some nodes fuller
  * than need be. So in the end choices are exchanged where that evens the load and puts no more copies of a slot into one zone or host. Each exchange
@@ -33,7 +33,7 @@ export interface ResizeSet {
 /** A slot's set while it is planned. */
 interface Draft {
   readonly members: Candidate[];
-  /** Nodes that may be exchanged for each other: new members for other living nodes, or members that stay for those that go. */
+  /** The nodes among which `evenOut` may swap: for a growing slot the living non-members, else its living members that have a vote. */
   readonly choice: readonly Candidate[];
 }
 

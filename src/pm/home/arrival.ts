@@ -66,7 +66,7 @@ export async function reserve(store: Store, found: Found, clusterId: string, id:
   await writeIf(store, found.unchanged, stateWrites(awaitedState(clusterId, id))[0]!);
 }
 
-/** Copies the metadata into the store reserved for this move, and makes it live. Resumes an interrupted attempt; does nothing after a finished one. */
+/** Copies the metadata into the store reserved for this move, and makes it live. Resumes an interrupted attempt; does nothing if that is done. */
 export async function fill(store: Store, left: State): Promise<void> {
   const arrived = arrivedState(left);
   const { state, records, unchanged } = await readHome(store);

@@ -48,7 +48,7 @@ export function foundingState(topology: Topology, founder: Founder): State {
   };
 }
 
-/** More than a PM gives out while a topology is on its way to the nodes. */
+/** How far a recovery advances each counter: further than a PM counts while a topology is on its way to the nodes. */
 const EPOCHS_SKIPPED = 10_000;
 const IDS_SKIPPED = 1000;
 const GROUP_IDS_SKIPPED = 1_000_000;

@@ -22,8 +22,8 @@ export class Home {
   ) {}
 
   /**
-   * Marks this home as left, and resolves with its metadata. Changes nothing in a dry run, if the mark is set already, or if the metadata is asked to
-   * move into the nodes and is there.
+   * Marks this home as left, and resolves with its metadata. Changes nothing in a dry run, if the mark is set already, or if a move into the nodes is
+   * asked for and the metadata is there already.
    */
   async leave({ toPm, dryRun }: LeaveRequest): Promise<Records> {
     const { stored } = this.catalog;

@@ -37,7 +37,7 @@ export function markText(mark: MoveMark): string {
   return `the metadata has moved to ${mark.to}: ${ask}; if talus pm move was interrupted, repeat it as it was`;
 }
 
-/** The code is UNAVAILABLE, because to a starting node FAILED_PRECONDITION means that its data folder is refused. Nodes try the address next. */
+/** The code is UNAVAILABLE, because to a starting node FAILED_PRECONDITION means that its data folder is refused. Nodes then try the new home. */
 export function markError(mark: MoveMark): PmError {
   return new PmError('UNAVAILABLE', markText(mark), mark.kind === 'left' ? mark.addresses[0] : undefined);
 }

@@ -19,7 +19,7 @@ export interface Operation {
   /** Set for `move`, `split` and `merge`. */
   readonly groupId?: number;
   readonly toNodeId?: number;
-  /** Copies to be moved, as planned when the operation began. */
+  /** Copies to be moved, as planned when the operation began. For `split`, `merge` and `slots`: slots to be made or removed. */
   readonly copies: number;
   /** Keys and bytes of all these copies. Absent: begun by an earlier version. */
   readonly keys?: number;

@@ -69,7 +69,7 @@ export class Operations {
     private readonly metadata: Pick<NewestMetadata, 'check'>,
   ) {}
 
-  /** The node takes no new copies from now on, and gives all it has to others. */
+  /** Node `word` (a name or an id) takes no new copies from now on, and gives all it has to others. */
   async drain(word: string): Promise<Operation> {
     const node = this.nodeChanges.node(word, 'alive');
     return this.begin({ kind: 'drain', nodeId: node.nodeId }, (state) => {

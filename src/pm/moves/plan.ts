@@ -2,8 +2,8 @@
  * Plans moves of copies: off nodes that are being drained, and from full nodes to empty ones. Pure and deterministic; once its moves are made,
  * planning again yields none.
  *
- * - A copy never goes where its slot has another one, on the node or on its machine; nor where it would share a zone or a host with more of them than
- *   before. Only a copy from a drained node may do the latter, if there is no better place.
+ * - A copy never goes to a node or machine that has another copy of its slot. Nor does it go where it shares a zone or a host with more of the slot's
+ *   copies than before, unless it leaves a draining node and there is no better place.
  * - The caller decides what a copy weighs. Nodes within `EVEN` of the average are even enough: moving data costs more than it brings.
  * - Each move that evens brings two nodes closer together and so makes the sum of the squared loads smaller: planning terminates.
  */
@@ -32,7 +32,7 @@ export interface Move {
 }
 
 const EVEN = 0.05;
-/** Each move takes the best of so many copies. To compare all that a node has would cost their square. */
+/** Each move takes the best of this many copies: comparing all of a node's copies for each move would take quadratic time. */
 const CHOICE_MAX = 32;
 
 /** A node while the plan is made. Its machine, host and zone are numbers, not names: a large plan compares them a hundred million times. */
@@ -204,7 +204,7 @@ class Plan {
 }
 
 /**
- * The copy whose weight is closest to `weight`, among the next `CHOICE_MAX` that may go to `to` and would narrow the gap between the two nodes' loads.
+ * The copy whose weight is closest to `weight`, among the next `CHOICE_MAX` that may go to `to` and would narrow the gap between the nodes' loads.
  * Undefined only if there is no such copy at all.
  */
 function copyFor(from: Holder, to: Holder, weight: number): Draft | undefined {

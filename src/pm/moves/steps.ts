@@ -16,7 +16,7 @@ import { type Move, type MoveGroup, type MoveNode, type MovePlan, planMoves } fr
 
 /** Copies that a node receives at once. */
 const ARRIVALS_MAX = 2;
-/** One change begins moves in any one table, and in further tables of so many slots together: their records must fit into one transaction. */
+/** A change covers one table of any size, plus further tables with at most this many slots in all: their records must fit into one transaction. */
 const FURTHER_SLOTS_MAX = 64;
 /** While the average slot is smaller than this, size adds little to a copy's weight (see `shares`). */
 const BYTES_THAT_COUNT = 16 * 1024 * 1024;
@@ -127,7 +127,7 @@ function singleMove({ kind, groupId, nodeId, toNodeId }: Operation, state: State
   return isOpen ? [{ groupId: groupId!, fromNodeId: nodeId!, toNodeId: toNodeId! }] : [];
 }
 
-/** Leaves out slots that are being merged: their copies must stay on the same nodes (slots/merges.ts). */
+/** Leaves out the source of each merge, whose copies follow the target's (slots/merges.ts). A rebalance (`even`) leaves out the target, too. */
 function movableGroups(state: State, even: boolean): readonly GroupInfo[] {
   const merges = state.tables.flatMap((table) => table.merges ?? []);
   if (merges.length === 0) return groupsOf(state);

@@ -28,7 +28,7 @@ export class NodeChanges {
     private readonly metadata: Pick<NewestMetadata, 'check'>,
   ) {}
 
-  /** Moves the replicas of node `word` (a name or an id) to node `byWord` wherever that can hold one. PM picks for the rest, or for all if `byWord` is empty. */
+  /** Moves the replicas of node `word` (a name or an id) to node `byWord` where possible, else to nodes that PM picks. `byWord` may be empty. */
   async replace(word: string, byWord: string): Promise<Replacement> {
     await this.metadata.check();
     const node = this.node(word, 'down');
@@ -53,7 +53,7 @@ export class NodeChanges {
 
   /** Removes the node for good. Its tombstone makes PM refuse it should it come back. */
   async remove(word: string): Promise<NodeInfo> {
-    // A newly elected PM takes living nodes for down until they have reported: `check` waits for their reports.
+    // To a newly elected PM, living nodes look down until they have reported: `check` waits for their reports.
     await this.metadata.check();
     const node = this.node(word, 'down');
     await this.catalog.commit((state) => removalOf(state, node, this.nodeRegistry, this.env.wallMs()));

@@ -24,8 +24,8 @@ export interface Registration {
 }
 
 /**
- * The record of the node that registers; undefined for a new one. Throws when it can't be that node. Recovered metadata (home/founding.ts) has no keys:
- * there a node is recognized by its id, and its first registration supplies the key.
+ * The record of the node that registers; undefined for a new one. Throws when it can't be that node. Recovered metadata (home/founding.ts) has no
+ * keys: there a node is recognized by its id, and its first registration supplies the key.
  */
 export function knownNode(state: State, from: Omit<Registration, 'address'>): NodeRecord | undefined {
   const { clusterId } = state.cluster;
@@ -47,7 +47,7 @@ export function knownNode(state: State, from: Omit<Registration, 'address'>): No
   return byKey;
 }
 
-/** The change that saves a new node, or another address or start of a known one; undefined when nothing is new. */
+/** The change that saves a new node, or a known node's new address, feature level or start number; undefined when nothing is new. */
 export function registered(state: State, registration: Registration): Change | undefined {
   const { address, registrationKey } = registration;
   const node = knownNode(state, registration);
@@ -80,7 +80,7 @@ export function registered(state: State, registration: Registration): Change | u
   return node ? { putNode } : { putNode, cluster: { nextNodeId: nodeId + 1 } };
 }
 
-/** Whether the registration matches the record. Only the start may differ. */
+/** Whether the registration matches the record. Only the start number (`boot`) may differ. */
 export function isSameNode(node: NodeRecord, registration: Registration): boolean {
   const { address, registrationKey, featureLevel = FIRST_LEVEL } = registration;
   if (node.registrationKey !== registrationKey) return false;

@@ -61,7 +61,7 @@ export class NodeRegistry {
   readonly busySlots = new BusySlots();
   private readonly lastingLoads = new LastingLoads();
   private readonly nodes = new Map<number, KnownNode>();
-  /** Nodes whose last report names a damaged member. A planner asks for them after each report, so they are not searched for. */
+  /** Nodes whose last report names a damaged member. A planner needs them after each report: this set saves a scan of all nodes. */
   private readonly damagedNodes = new Set<number>();
   private readonly leaders = new Map<number, LeaderView>();
   /** group -> nodes whose last report has a replica of it. */

@@ -1,8 +1,8 @@
 /**
- * Keeps a PM whose metadata is new from making a second cluster beside one that is there.
+ * Keeps a PM with new, empty metadata from starting a second cluster beside an existing one.
  *
  * Embedded metadata belongs to one PM. So a PM that lost its folder, or was started beside another one, founds a second cluster by mistake, and nodes
- * that joined it would be missing in the first. It can see the first one in two ways: nodes of that cluster connect here, and a new node names all
+ * that joined it would be missing in the first. PM can detect the first in two ways: nodes of that cluster connect here, and a new node names all
  * PMs that it knows. While this PM has no nodes of its own, it then refuses to register any.
  */
 import type { Env } from '../../env.js';

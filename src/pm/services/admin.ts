@@ -1,5 +1,5 @@
 /**
- * talus.admin.v1.AdminService over the manager.
+ * The gRPC handlers of talus.admin.v1.AdminService, which the command line and the board call.
  */
 
 import type { UntypedServiceImplementation } from '@grpc/grpc-js';

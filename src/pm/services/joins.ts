@@ -1,5 +1,5 @@
 /**
- * Lets new machines in: talus.join.v1.JoinService. It is all that callers without a certificate reach (rpc/grpc-listener.ts).
+ * Lets new machines in: talus.join.v1.JoinService. It is the only service open to callers without a certificate (rpc/grpc-listener.ts).
  */
 import { readFile } from 'node:fs/promises';
 import {
@@ -47,7 +47,7 @@ export class Joins {
     this.calls = new Calls({ ...options, service: joinService(), tokenRequired: false });
   }
 
-  /** Serves Join on both servers: `members` gets the calls that other managers forward. On `uncertified` all other services refuse, with the reason. */
+  /** Serves Join on both servers: `members` gets the calls that other managers forward. On `uncertified` the other services refuse and say why. */
   serveOn(members: Server, uncertified: Server): void {
     const handlers = {
       Join: this.calls.unary('Join', READ, (request: JoinRequest) => this.welcome(request)),

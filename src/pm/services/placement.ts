@@ -1,9 +1,8 @@
 /**
- * talus.placement.v1.PlacementService over the manager: registration, and one long-lived stream per node.
+ * The gRPC handlers of talus.placement.v1.PlacementService, which nodes call: registration, and one long-lived stream per node.
  *
- * The first topology of a stream is whole, later ones are what has changed since the last. A stream's unsent bytes are bounded: while the
- * node has not taken the last message, a newer topology waits, alone, replacing the one that waited before; transfer orders are hints and
- * are dropped.
+ * The first topology of a stream is whole, later ones are what has changed since the last. A stream's unsent bytes are bounded: under
+ * backpressure only the newest topology is kept for later, and transfer orders and notices are dropped.
  */
 import type { ServerDuplexStream, UntypedServiceImplementation } from '@grpc/grpc-js';
 import type { Activity } from '../../cluster/activity.js';

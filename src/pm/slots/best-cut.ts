@@ -16,7 +16,7 @@ const ACROSS_MAX = 0.05;
 /** Smallest share of uses that each half must have. */
 const SIDE_MIN = 0.2;
 
-/** Why a slot stays whole. `together`: its keys are used together. `one-place`: most of the load is for one key, one hash tag, or the newest names. */
+/** Why a slot stays whole. `together`: its keys are used together. `one-place`: most load is for one key, one hash tag, or the newest names. */
 export type WhyWhole = 'together' | 'one-place';
 
 /** Each reason as a text for operators, with a remedy. */

@@ -28,6 +28,7 @@ export class BusySlots {
   /** Work of each slot, in milliseconds a second. */
   private readonly lasting = new LastingLoads(SPAN_MS, SPANS);
   private readonly overMinutes = new SlotLoads();
+  /** These three are keyed by node id, in the field `groupId`: milliseconds a second that its loop works, its loop rests, and its cores idle. */
   private readonly nodes = new LastingLoads(SPAN_MS, SPANS);
   private readonly rest = new LastingLoads(SPAN_MS, SPANS);
   private readonly idleCores = new LastingLoads(SPAN_MS, SPANS);

@@ -4,8 +4,8 @@
  * A slot that is too large is split in its middle. One with too much to do is split only where few commands would go over both halves
  * (best-cut.ts): else it stays whole, and `whyWhole` says so.
  *
- * After a split or a merge a slot is judged by its size only when its node has measured that anew, and by its load, an average over minutes
- * (nodes/loads.ts), only when as many minutes have passed.
+ * After a split or a merge, a slot's size counts again once its leader has measured it anew. Its commands a second, an average over minutes
+ * (nodes/loads.ts), count again after `LOADS_MS`.
  * PM never merges a table to fewer slots than an operator chose.
  */
 
@@ -164,7 +164,7 @@ export class Growth implements Planner {
   private sizeShareOf(table: TableInfo, groupId: number): number | undefined {
     const { bytes } = this.limits;
     const { bytes: size, keysOf } = this.view.leaderOf(groupId)?.report ?? {};
-    // The report is older than the slot's last change.
+    // A report that names another interval of keys predates the slot's last split or merge.
     if (size === undefined || keysOf !== textOf(intervalOfGroup(table, groupId)!)) return undefined;
     return bytes > 0 ? size / bytes : 0;
   }

@@ -18,7 +18,7 @@ import { slotsLeft } from './slots-left.js';
 export class SlotChanges implements Planner {
   readonly waiting = 'slots are not split or merged yet';
   readonly isUrgent = true;
-  /** A state without any split or merge. Each report of a node asks again, and need not look at all tables then. */
+  /** The last state found to have no split or merge. `next` runs at each report of a node, and this saves it a scan of all tables. */
   private idleState: State | undefined;
 
   constructor(
@@ -38,7 +38,7 @@ export class SlotChanges implements Planner {
     return change && { change };
   }
 
-  /** Lets the table's next splits or merges begin with the change that makes room for them: each change goes to every node. */
+  /** Begins the table's next splits or merges in the same commit as `finished`. That saves a topology update to every node. */
   private withNext(finished: Change, state: State): Change {
     const next = this.nextOfOperations(applyChange(state, state.cluster, finished));
     return next?.putTable !== undefined && next.putTable.tableId === finished.putTable?.tableId

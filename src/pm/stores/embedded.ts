@@ -28,6 +28,7 @@ import {
 } from '../store.js';
 import { RevisionedMap, WatchList } from './in-memory.js';
 
+/** LevelDB keys: one for the store's revision, and a prefix for the records. `readAll` scans up to `>`, the character after `=`. */
 const REVISION_KEY = '!revision';
 const RECORD_PREFIX = '=';
 
@@ -113,7 +114,7 @@ export class EmbeddedStore implements MetadataStore {
   }
 
   private async runTxn(compares: readonly StoreCompare[], writes: readonly StoreWrite[]): Promise<TxnResult> {
-    // After a failed write the disk may or may not have it: only reopening the store shows it.
+    // A failed write may or may not have reached the disk: only reopening the store shows which.
     if (this.failed !== undefined) throw new StoreError(this.failed);
     if (!this.map.holds(compares)) return { kind: 'conflict' };
     const changes = this.map.plan(writes);

@@ -4,8 +4,8 @@
  *   - It is down or slow: calls reject with StoreError after `callTimeoutMs`, and the caller decides. Nothing throws out of an
  *     event handler, and nothing stops the process.
  *   - A stream breaks or history is compacted: the watch lists anew and goes on from there (etcd-watch.ts).
- *   - One connection is reset: the next call makes another. etcd3 would stop calling a host for 5 seconds after three failures,
- *     and one reset ends more streams than that: the lease would run out meanwhile.
+ *   - One connection is reset: the next call makes another. etcd3's circuit breaker is off (etcd-client.ts): it would avoid a host for 5 seconds
+ *     after three failures, one reset causes more than three, and the lease would run out meanwhile.
  *   - It limits the size of an answer: lists are read in pages, all of one revision.
  *   - It refuses to write (no space, too large a request): the error says what to do.
  *   - The lease runs out while etcd is unreachable: leadership is lost, and campaigned for again (etcd-campaign.ts).

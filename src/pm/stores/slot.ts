@@ -4,7 +4,7 @@
  *
  * The manager whose node leads the slot is elected, once the replica there has applied an entry of its own term: then it has all that any earlier
  * manager decided. It writes its address under the leader's key, and the record's revision fences all of its writes. A manager whose node was
- * deposed can write no more: the slot refuses it, and a newer leader's key refuses what was under way.
+ * deposed can write no more: the slot refuses its new writes, and those under way fail their compare with a newer leader's key.
  *
  * Transactions run one after another. After an unknown outcome a read shows what happened: it waits until all earlier proposals are applied or lost.
  *
@@ -111,7 +111,7 @@ export class SlotStore implements MetadataStore {
 
   private async run(compares: readonly StoreCompare[], writes: readonly StoreWrite[]): Promise<TxnResult> {
     const only = compares.map(({ key, revision }) => ({ key, revision }));
-    // A new slot must pass the revisions of the one that it replaces, even if an earlier manager's clock was ahead.
+    // `atMs` is the least revision for this write. A new slot's revisions must exceed those of the slot it replaces, even if a clock was ahead.
     const atMs = Math.max(Math.floor(this.env.wallMs()), this.map.revision + 1);
     const answer = await this.slot.propose({ atMs, compares: only, writes });
     if (answer.kind === 'unknown') throw new StoreError("the manager's slot has not answered yet");
@@ -142,7 +142,7 @@ export class SlotStore implements MetadataStore {
     if (rows !== undefined && revision > this.map.revision) this.follow(rows, revision);
   }
 
-  /** Switches to another group and forgets the records of the earlier one. The new rows are taken once their revision has passed the old one. */
+  /** Switches to another group and forgets the records of the earlier one. The new rows are taken once their revision exceeds the old one. */
   private begin(groupId: number | undefined): void {
     this.isRenewed = this.groupId !== undefined;
     this.groupId = groupId;
@@ -185,6 +185,7 @@ class SlotCampaign implements Campaign {
   private held: StoreCompare | undefined;
   private isTrying = false;
   private isOver = false;
+  /** The leader's address that `onLeader` last got; null before its first call. */
   private reported: string | undefined | null = null;
 
   constructor(
