@@ -5,10 +5,10 @@
  * slot is larger than a batch, its new pages are written first, in batches of their own: nothing in the engine refers to them until the
  * root switch. A crash in between leaves them unreachable. Replaying the log makes the same generation with the same page numbers, so they
  * are overwritten, deleted or reclaimed before anything can refer to them. A wholly new state, as after FLUSHALL, is marked as garbage
- * until the root switch, because a snapshot may replace the log before replay gets that far. Only committed changes are written, ahead or
- * not, so replay can't give a different result.
+ * until the root switch, because a snapshot may replace the log before replay gets that far. Only committed changes are written, in any of
+ * these batches, so replay can't give a different result.
  *
- * Rows are encoded as the engine asks for them: a frozen state doesn't change, and tens of thousands of rows that lived as long as the
+ * Rows are encoded as the engine asks for them: a frozen state doesn't change, and tens of thousands of rows kept for the whole
  * write would end up as garbage in V8's old generation.
  *
  * Left out: which slots go together (checkpoint.ts).

@@ -3,14 +3,16 @@
  *
  * A node has one synced batch in flight. It holds whole slots, each frozen between two entries: its dirty records, its
  * expiry index, its applied index and, where it changed, the pointer to its state. So what the engine holds of a slot is
- * always its state after exactly the entries up to the applied index beside it. Every batch
- * is synced: LevelDB may lose an unsynced batch and keep a later.
+ * always its state after exactly the entries up to the stored applied index. Every batch
+ * is synced: LevelDB may lose an unsynced batch and keep a later one.
  *
  * The size of a batch has a bound, because each slot's unwritten changes have one: a slot
  * that has reached it applies nothing more until it is frozen.
- * One slot's pages may take more than a batch of several slots: each member that is added to a large collection changes a page,
- * and the longer that page stays unwritten, the more members share one write. What one entry adds beyond the bound goes ahead of the batch
- * where it is new (batch.ts), and makes it larger where it is not.
+ * One slot's dirty pages may exceed the limit for a batch of several slots: each member that is added to a large collection changes a page,
+ * and the longer that page stays unwritten, the more members share one write. If a slot exceeds that limit, its new pages are written
+ * before the batch (batch.ts); its other changes make the batch larger.
+ *
+ * A *round* checkpoints all slots, and then does some *clearing*: it deletes abandoned states (garbage.ts) and unused pages (reclaim.ts).
  */
 import { type Env, nextTurn, pause, type Timer } from '../../env.js';
 import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
@@ -27,9 +29,9 @@ import { StateIds } from './state-ids.js';
 export interface CheckpointSettings {
   /** Time between two rounds when little is dirty. */
   readonly checkpointIntervalMs: number;
-  /** Applying waits while its slot has records of this size to be frozen; a batch that holds more than one slot is at most this large. */
+  /** A slot stops applying while it has this many bytes of dirty records not yet frozen. A batch of several slots is at most this large. */
   readonly checkpointBytesMax: number;
-  /** Applying waits while its slot has this much to be frozen, pages included. */
+  /** A slot stops applying while it has this many dirty bytes not yet frozen, pages included. */
   readonly slotDirtyBytesMax: number;
   /** A round starts at once when the node has this much dirty. */
   readonly dirtyBytesTarget: number;
@@ -48,7 +50,7 @@ export interface Checkpointed {
   freeze(): { readonly frozen: FrozenState; readonly meta: StateMeta } | undefined;
   /** Called when the frozen state is in the engine. */
   checkpointed(meta: StateMeta, stateId: number): void;
-  /** Called soon after: the state is clean from now on. */
+  /** Called soon after `checkpointed`: what was frozen is clean from now on. */
   thaw(): void;
 }
 
@@ -56,13 +58,14 @@ export interface Checkpointed {
 export const CLEARED_STEPS_MAX = 50;
 /** After missing this many rounds in a row, a slot is frozen as soon as it is between two entries. */
 const REFUSED_MAX = 3;
-/** Calls of `mustWait` between two sums of the node's dirty bytes; one more for each four slots. */
+/** `mustWait` sums the node's dirty bytes once in this many calls, plus one for every four slots. */
 const SUM_EVERY = 32;
 
 /** Compares a slot's state with the engine's. */
 export interface WrittenNow {
   /** The engine's meta, if the engine has the state as it is. */
   readonly writtenMeta: StateMeta | undefined;
+  /** Whether the slot has applied exactly up to this index, and no part of the next entry. */
   isAt(index: number): boolean;
 }
 
@@ -92,7 +95,7 @@ export class Checkpointer {
   private readonly reserved = new Set<number>();
   /** True while all slots together have more dirty than `dirtyBytesMax`, apart from what waits for commits: none may apply more. */
   private isNodeFull = false;
-  /** True when so much waits for commits that nothing more may be applied early. */
+  /** True when async slots hold so many uncommitted changes that no more entries may be applied before their commit. */
   isUncommittedFull = false;
   /** How often `mustWait` was called. */
   private checks = 0;
@@ -215,7 +218,7 @@ export class Checkpointer {
     return this.isNodeFull;
   };
 
-  /** Freezes a slot as soon as its present entry is done. Under load it is always in the middle of one when a round looks, and its log would grow without end. */
+  /** Freezes a slot that rounds keep missing. Under load every round may find it in the middle of an entry, and its log would grow without end. */
   private freezeBetweenEntries(slot: Checkpointed): void {
     this.refused.delete(slot);
     if (slot.freeze() !== undefined) void this.round();
@@ -307,7 +310,7 @@ export class Checkpointer {
   private async write(taken: readonly FrozenSlot[], more: readonly EngineWrite[] = []): Promise<void> {
     const { engine, settings } = this;
     const bytesMax = settings.checkpointBytesMax;
-    /** Writes that remove the marks of new states as garbage. */
+    /** Writes that remove the garbage marks from new states. */
     const unmarks: EngineWrite[] = [];
     for (const { replicaId, frozen } of taken.filter((one) => isLarge(one.frozen, bytesMax))) {
       const named = await engine.get(nodeKey('state', replicaId));
@@ -317,7 +320,7 @@ export class Checkpointer {
     }
     const rootSwitch = new RootSwitch(taken, [...this.ids.counterWrites(), ...unmarks, ...more], bytesMax);
     await engine.write(rootSwitch, { sync: true });
-    // At once: a reader of the slot's stored state must not find one that is about to be cleared.
+    // At once: a reader must not be given the slot's previous stored state, which may be cleared soon.
     for (const { slot, frozen, meta } of taken) slot.checkpointed(meta, frozen.stateId);
     // Each in a turn of its own, as thawing and evicting take time. What is still frozen is also in memory, so reads are correct.
     for (const { slot } of taken) {

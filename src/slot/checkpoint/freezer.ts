@@ -1,9 +1,9 @@
 /**
  * Freezes a slot's state for a checkpoint: at one applied index, between entries, and written only when that index is committed.
  *
- * In a quorum group it always is. A leader that applies entries early freezes its present state and goes on by copying on write; what is
- * frozen waits for the commit, while the checkpoints of other slots go on. So the engine never holds what may yet be cut, and what a
- * checkpoint says of the members is what they were at its index, although they follow the commit.
+ * In a quorum group every applied index is committed. An async leader applies earlier: it freezes its present state and goes on by copying on
+ * write. The frozen state waits for the commit, while the checkpoints of other slots go on. So the engine never holds entries that a new leader
+ * may truncate. The checkpoint's configuration (the members) is taken when its index commits, because configurations take effect only then.
  */
 import { invariant } from '../../assert.js';
 import type { Configuration } from '../../raft/message.js';
@@ -21,7 +21,7 @@ interface Frozen {
 
 /** The slot (slot.ts) as its freezer sees it. */
 export interface FreezerHost {
-  /** The configuration is that after the settled entries. */
+  /** `configuration` is the one in effect after the last settled entry. */
   readonly status: { readonly configuration: Configuration };
   wake(): void;
 }
@@ -66,7 +66,7 @@ export class Freezer {
 
   private freezeNow(durableIndex: number): Frozen | undefined {
     const { applier, state, clock } = this;
-    // While it catches up, the known members are those of a later index.
+    // While settled entries are applied again after a rollback, the host's configuration is that of a later index.
     if (applier.isMidEntry || applier.isCatchingUp) return undefined;
     const { index } = applier;
     invariant(index >= durableIndex, 'a state is older than its checkpoint', { index, durableIndex });

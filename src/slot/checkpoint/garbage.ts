@@ -1,7 +1,7 @@
 /**
- * Removes abandoned states, in the background and in bounded steps: those that a snapshot replaced, and those of removed replicas.
+ * Removes abandoned states, in the background and in bounded steps: for example those of removed replicas, or replaced by a snapshot or FLUSHALL.
  *
- * A garbage row marks each. The state's rows go first, synced, the marker last: a crash in between begins the state again.
+ * A garbage row marks each state. Its rows are deleted first, synced, and the marker last: after a crash in between, the removal starts again.
  * Left out: when and how much (checkpoint.ts, between whose batches it runs).
  */
 import { invariant } from '../../assert.js';
@@ -23,8 +23,8 @@ export class Garbage {
   ) {}
 
   /**
-   * Marks a state as garbage before anything is written of it, while no pointer names it: so what a crash leaves of it is cleared. `more` is written with
-   * the mark: the counter, so that the id is never given again. Resolves with the write that removes the mark.
+   * Marks a new state as garbage before its first row is written, so that it is cleared if the node crashes before a pointer names it. `more` is
+   * written with the mark: the counter of state ids, so that the id is never reused. Resolves with the write that removes the mark.
    */
   async mark(stateId: number, more: readonly EngineWrite[]): Promise<EngineWrite> {
     const key = nodeKey('garbage', stateId);

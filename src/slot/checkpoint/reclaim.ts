@@ -1,8 +1,8 @@
 /**
  * Removes the pages of deleted large keys from the engine, in the background and in bounded steps.
  *
- * A reclaim row stands for a generation whose pages may be removed. The pages go first, synced: the row may not vanish before them in
- * a crash, and LevelDB promises that of no unsynced batch. A crash in between begins the generation again. One round runs at a time,
+ * A reclaim row stands for a generation whose pages may be removed. The pages are deleted before the row, and synced: in a crash LevelDB may
+ * lose an unsynced batch and keep a later one. After a crash in between, the removal starts again. One round runs at a time,
  * and never during a checkpoint of the same state.
  */
 import { invariant } from '../../assert.js';
@@ -32,14 +32,14 @@ export interface Reclaimable {
   readonly pages: PagePool;
 }
 
-/** Pages of the generation below this one are gone. */
+/** The progress with one reclaim row: its generation's pages with numbers below `from` are deleted. */
 interface Resume {
   readonly row: Buffer;
   readonly from: PageNumber;
 }
 
 export class Reclaimer {
-  /** The page from which an unfinished generation goes on, by state: an iterator still has to walk over deleted rows. */
+  /** Where to resume an unfinished generation, by state id. Starting over would be slow: an iterator still walks over deleted rows. */
   private readonly resumes = new Map<number, Resume>();
 
   /** The state at which a round had to stop. The next round begins with the state after it, so that none holds up the others. */
@@ -94,7 +94,7 @@ export class Reclaimer {
     return isDone;
   }
 
-  /** False when no steps are left. */
+  /** Adds all pages of this reclaim row's generation to `steps`. False if the round allows no more steps. */
   private async clear(stateId: number, row: Buffer, steps: Steps): Promise<boolean> {
     const generation = parseReclaimKey(row);
     const resume = this.resumes.get(stateId);
@@ -121,12 +121,12 @@ export class Reclaimer {
 }
 
 /**
- * Finds the numbers of a generation's pages, in order. After many numbers in a row that are in use, as many more are assumed to be in use: finding each
- * page would mean reading all of them, and deleting one that doesn't exist costs next to nothing.
+ * Finds the numbers of a generation's pages, in order. After n consecutive numbers that are in use, the next n are assumed to be in use:
+ * finding each page would mean reading all of them, and deleting one that doesn't exist costs next to nothing.
  */
 class NumbersInUse {
   found: PageNumber[] = [];
-  /** How many numbers in a row are in use, up to `next`. */
+  /** How many consecutive numbers are in use, up to `next`. */
   private inRow = 0;
   private isLast = false;
 

@@ -1,4 +1,4 @@
-/** Gives out ids of states: none twice on a node, whatever a crash leaves of a state. */
+/** Allocates state ids. An id that has rows in the node's engine is never given out again, even after a crash. */
 import { u32 } from '../../bytes.js';
 import type { EngineWrite } from '../../storage/engine/engine.js';
 import { nodeKey } from '../model/keys.js';

@@ -2,9 +2,9 @@
  * Reads the engine's state of each replica when a node starts: before the binlog is replayed, because it shows which
  * entries need no replay.
  *
- * A crash may have come between a snapshot's mark in the binlog and the pointer that follows it in the engine. The mark is
- * the truth: `finishInstalls` moves the pointer, before anything is cleared or opened. A mark whose index the pointed state
- * has reached is an old one.
+ * Installing a snapshot writes a mark to the binlog, and then moves the pointer in the engine. After a crash in between, the mark
+ * counts: `finishInstalls` moves the pointer, before anything is cleared or opened. A mark is ignored if the state that the pointer names
+ * has reached its index.
  */
 
 import { u32 } from '../../bytes.js';
@@ -19,7 +19,7 @@ import { decodeMark, rootSwitchWrites } from './state-switch.js';
 export interface StoredState {
   readonly stateId: number;
   readonly meta: StateMeta;
-  /** The replica was made by a split: its log begins after that, and the binlog may not have this yet. */
+  /** The replica was made by a split: its log begins after this state, and the binlog may not have recorded that yet. */
   readonly isFromSplit?: true;
 }
 
@@ -72,7 +72,7 @@ export function storedStateOf(states: StoredStates, replica: MarkedReplica): Sto
   if (snapshot === undefined || snapshot.index <= (pointed?.meta.appliedIndex ?? 0)) return pointed;
   const marked = states.unnamed.get(decodeMark(snapshot.mark));
   const { appliedIndex, appliedTerm } = marked?.meta ?? { appliedIndex: 0, appliedTerm: 0 };
-  // The engine may have lost the marked state: then the log starts behind the pointed state, and the replica is damaged.
+  // The engine may have lost the marked state: then entries are missing between the pointed state and the log, and the replica is damaged.
   return appliedIndex === snapshot.index && appliedTerm === snapshot.term ? marked : pointed;
 }
 
@@ -84,6 +84,7 @@ export function appliedIn(states: StoredStates): (replica: MarkedReplica) => num
   };
 }
 
+/** Whether the replica was made by a split, and the binlog still lacks the mark with which its log begins. */
 export function isUnbegun({ snapshot }: Pick<MarkedReplica, 'snapshot'>, stored: StoredState): boolean {
   return stored.isFromSplit === true && snapshot === undefined;
 }

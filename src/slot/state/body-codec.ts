@@ -11,7 +11,7 @@
  *   bytes   of a module's value: u8 4 | a string of them, or u8 5 | varint index ... as of a string
  *   home    in a table by range a name, as position.ts writes it
  *
- * A sorted set's second tree is not stored while it is inline: it is made of the first.
+ * A sorted set's second tree is not stored while the set is inline: it is rebuilt from the first.
  */
 import { type ByteReader, type ByteWriter, FormatError } from '../../bytes.js';
 import {
@@ -65,7 +65,7 @@ export function encodeBytes(out: ByteWriter, bytes: string | LongString): void {
   else encodeLongString(out.u8(LONG_BYTES), bytes);
 }
 
-/** Decodes what follows a record's head: a body of rows, or a run of bytes. */
+/** Decodes what follows a record's head: a body of rows, or a byte array. */
 export function decodeBeside(
   input: ByteReader,
   kind: RowsKind,

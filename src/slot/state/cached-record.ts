@@ -18,7 +18,7 @@ export interface CachedRecord {
   hash32: number;
   /** The expiry that the engine's index holds for this key, to be taken out when it changes. */
   storedExpireAtMs: number | undefined;
-  /** Its place among the dirty cached records, where it was added last (dirty-records.ts). */
+  /** Its index in the list of dirty records that it was added to (dirty-records.ts). */
   dirtyAt: number | undefined;
 }
 
@@ -125,8 +125,8 @@ export function hashPositionOf(cached: CachedRecord): number {
 }
 
 /**
- * What a map entry, a cached record and its record cost beside the bytes of key and value, in resident memory: some 300 right after a full
- * collection, measured over 300,000, and what the heap grows by until the next one.
+ * What a map entry, a cached record and its record cost beside the bytes of key and value, in resident memory: some 300 bytes right after a full
+ * garbage collection (measured over 300,000 keys), plus what the heap grows by until the next one.
  */
 const RECORD_OVERHEAD_BYTES = 600;
 /** Memory that a Buffer takes beside its bytes. */

@@ -1,5 +1,5 @@
 /**
- * A page of a run of bytes (sparse-bytes.ts) while a command changes it, until the change is published.
+ * A page of a sparse byte array (sparse-bytes.ts) while a command changes it, until the change is published.
  *
  * Usually only a byte or two change. They are kept as a list, which the pool applies in place to a `PageInPlace` until the next checkpoint.
  * So adding an element to a Bloom filter, with a bit in each of eight pages, copies none of them. If more changes, the page is copied.

@@ -4,8 +4,8 @@
  *
  *   cursor = (1 + group mod (2^20 - 1)) * 2^32 + hash32 of the name; 0 instead of the hash: where the slot begins
  *
- * A replica that doesn't know a cursor, because another gave it or because there were many since, begins the slot anew: keys come twice then, and
- * none is missed. The group in the cursor leads to the slot, whichever node is asked.
+ * A replica that doesn't know a cursor, because another replica issued it or newer ones displaced it, scans the slot from its start: keys may then
+ * repeat, but none is missed. The group in the cursor leads to the slot, whichever node is asked.
  */
 import { hash32, keyOf } from '../model/keys.js';
 

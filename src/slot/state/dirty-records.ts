@@ -3,8 +3,8 @@
  * scan finds those after a position without sorting them all. In a table by range, where all have the same hash slot, their names are kept in
  * order beside them.
  *
- * It has no map of names: a caller that adds a new version of a cached record knows the one before it, and that one knows its place. A look-up by
- * name costs as much as the rest of a small write, and a map for each hash slot would be one for each cached record.
+ * It has no map of names: a caller that adds a new version of a cached record passes the previous one, which holds its index (`dirtyAt`). A look-up
+ * by name costs as much as the rest of a small write, and a map for each hash slot would be one for each cached record.
  */
 
 import { invariant } from '../../assert.js';
@@ -12,7 +12,7 @@ import type { ScanPosition } from '../model/txn.js';
 import { type CachedRecord, cachedBytes, hashPositionOf, placedHash14 } from './cached-record.js';
 import { OrderedNames } from './ordered-names.js';
 
-/** Hash slots of a range, as a power of two. */
+/** A range has 2^RANGE_BITS hash slots. */
 const RANGE_BITS = 5;
 const RANGE_POSITIONS = 2 ** (32 + RANGE_BITS);
 const HASHES_END = 2 ** 46;

@@ -1,8 +1,8 @@
 /**
  * Moves slot time on when keys have expired, so that their removal is logged also where no client writes.
  *
- * One entry removes a bounded number of keys, and few where clients wait for it. When more are due, such as a million that expire at the same
- * time, the node's slots take turns with entries that do nothing else, and pause in between, so that clients have most of the event loop.
+ * One entry removes a bounded number of keys, and only a few if it also has clients' commands. When more are due, such as a million that expire
+ * together, the node's slots take turns with entries that do nothing else, and pause in between, so that clients have most of the event loop.
  * Expired keys are invisible meanwhile.
  */
 import type { Env } from '../../env.js';
@@ -52,6 +52,7 @@ export interface ClockEntries {
   wantClock(): void;
   /** Asks for an entry that does nothing but remove expired keys. */
   wantSweep(): void;
+  /** True once the entry that `wantSweep` asked for is applied. */
   isSweptAt(appliedIndex: number): boolean;
   /** True when no entry that moves slot time is on its way. */
   isIdleAt(appliedIndex: number): boolean;

@@ -67,7 +67,7 @@ export class Effects<Value = KeyRecord> {
     this.changes = undefined;
   }
 
-  /** A mark that `backTo` can go back to. It costs nothing until something changes, as a script marks each of its commands. */
+  /** A mark that `backTo` can go back to. It must be cheap, because a script takes one for each of its commands. */
   mark(): number {
     this.changes ??= [];
     return this.changes.length;

@@ -1,12 +1,12 @@
 /**
  * The keys that expire next: a window over (expireAtMs, name) of every expiring key of a slot, earliest first.
  *
- * The whole of it is the engine's expiry index, and the cached records that are not written yet. In memory is what comes before the *horizon*:
- * a bounded number of entries, however many keys expire. What is due behind the horizon is loaded part by part (state.ts).
+ * The complete list consists of the engine's expiry index and the cached records that are not written yet. Memory holds the entries before the
+ * *horizon*: a bounded number, however many keys expire. Later ones are loaded part by part when they are due (state.ts).
  *
  * Invariant: the expiry of a living key that comes before the horizon is in the window.
- * Entries stay when a key changes; a judge (the state's own record) decides when one's time has come. The order is total,
- * so that replicas remove alike, whatever each has in memory.
+ * An entry stays when its key changes: when it is due, a `judge` checks it against the key's record. The order is total,
+ * so that all replicas remove the same keys, whatever each has in memory.
  */
 import { invariant } from '../../assert.js';
 import type { Engine } from '../../storage/engine/engine.js';
@@ -24,7 +24,7 @@ export type DueVerdict = 'due' | 'stale' | 'unknown';
 export interface TakenDue {
   readonly due: readonly Due[];
   readonly unknown: readonly Due[];
-  /** More keys may be due behind the horizon: the next part must be loaded first. */
+  /** More keys may be due beyond the horizon: the next part must be loaded first. */
   readonly behind: boolean;
 }
 
@@ -35,7 +35,7 @@ export const EXPIRIES_KEPT = 4096;
 const START: Due = { expireAtMs: 0, name: '' };
 
 export class ExpiryWindow {
-  /** Entries that came in order, as most do from the engine. Those in front of `at` are done. */
+  /** Entries that came in order, as most do from the engine. Those before index `at` are consumed. */
   private inOrder: Due[] = [];
   private at = 0;
   /** All other entries, as a heap. */
@@ -45,7 +45,7 @@ export class ExpiryWindow {
   /** Number of entries that were taken and put back: they are asked for again when more is loaded, and must all be there then. */
   private putBack = 0;
 
-  /** `known` is true for a state without expiries. Else everything is still behind the horizon. */
+  /** `known` is true for a state without expiries. Otherwise all expiries are yet to be loaded. */
   constructor(
     known: boolean,
     readonly kept = EXPIRIES_KEPT,
@@ -97,7 +97,7 @@ export class ExpiryWindow {
 
   /**
    * Takes up to `most` keys due at `nowMs`, earliest first, ties by name, and drops stale entries on the way. If `judge` doesn't know a
-   * key, or more may be due behind the horizon, nothing is taken: the result names what must be loaded before the next call.
+   * key, or more may be due beyond the horizon, nothing is taken: the result names what must be loaded before the next call.
    */
   takeDue(nowMs: number, most: number, judge: (due: Due) => DueVerdict): TakenDue {
     const taken: Due[] = [];
@@ -121,7 +121,7 @@ export class ExpiryWindow {
     return { due: [], unknown, behind };
   }
 
-  /** Whether `holds` is true for any key that is due, or more may be due. */
+  /** Whether `holds` is true for any key that is due. Also true if keys beyond the horizon may be due. */
   someDue(nowMs: number, holds: (due: Due) => boolean): boolean {
     if (this.first !== undefined && this.first.expireAtMs <= nowMs) return true;
     const isMeant = (due: Due): boolean => due.expireAtMs <= nowMs && holds(due);
@@ -219,7 +219,7 @@ export async function loadExpiry(
   return expiry;
 }
 
-/** Up to `most` rows of the expiry index from a place on, and the place where it goes on. */
+/** Up to `most` rows of the expiry index from the given entry on, and the entry that follows them. */
 export async function readExpiries(
   engine: Engine,
   stateId: number,

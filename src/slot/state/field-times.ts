@@ -1,11 +1,11 @@
 /**
- * The trees of a hash whose fields expire, and what its record has of them.
+ * The trees of a hash whose fields expire, and the summary of their times that its record keeps.
  *
  *   members   hash32 | name           -> value, as of any hash
  *   expiries  hash32 | name           -> u64 time in ms; a field that isn't here never expires
  *   deaths    u64 time in ms | name   -> nothing: the same in the order in which they expire
  *
- * A hash without expiries has the first alone, and pays for nothing else.
+ * A hash without expiries has only the first tree.
  */
 import type { FieldTimes } from '../model/body.js';
 import type { EditableOrdered } from '../model/value-handles.js';

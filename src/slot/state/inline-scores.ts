@@ -80,7 +80,7 @@ export class InlineScores implements EditableOrdered {
       ordered,
       ordered.map(() => ''),
     );
-    // The empty body is shared by all new sets.
+    // Cache the order only in an unchanged body, and never in the empty one, which all new sets share.
     if (this.members.root === this.body.members && keys.length > 0) this.body.scores = root;
     this.made = new InlineOrdered(root);
     return this.made;

@@ -1,5 +1,5 @@
 /**
- * Small collections: sorted arrays, found by halving, changed by copying.
+ * Small collections: sorted arrays, with binary search and copy on write.
  *
  * The arrays in `root` are never changed in place: a record, a savepoint or a checkpoint may hold them. So an edit costs as much as
  * the array is long, which the bound on inline bodies keeps small. Strings compare as their bytes do, one character a byte.

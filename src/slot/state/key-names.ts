@@ -45,12 +45,12 @@ export interface LoadedNames {
 
 /** A larger block is split. */
 const BLOCK_BYTES_MAX = 8192;
-/** At least this many changes are followed between two scans. */
+/** Blocks are kept up to date for at least this many changes after a scan. */
 const CHANGES_MIN = 1000;
-/** For each of this many bytes one more change is followed: about as many as there are names. */
+/** Estimated bytes of a name in a block: blocks are kept up to date for about as many changes as they hold names. */
 const BYTES_A_CHANGE = 32;
 
-/** The name that pins a walk's missing part. No key's name holds its first character, nor does a page's. */
+/** The name that pins a walk's missing part. Its first character occurs in no key's name and no page's pin. */
 export function namesPin({ from, to, isBackwards }: Walk): string {
   return `\u{101}${isBackwards ? `<${to}` : from}`;
 }

@@ -2,8 +2,8 @@
  * Loads what a run lacks into memory, and keeps the pool within its bound.
  *
  * What a run has asked for is pinned until the run ends; otherwise runs that together need more than the pool would evict each other's
- * records for ever. So a run may exceed the pool's bound, and the pool shrinks in steps when it has ended. A read may hold no more than its
- * reply may be, and only one of a slot's reads at a time may go on beyond the slot's share. An entry never waits for other runs.
+ * records for ever. So a run may exceed the pool's bound, and the pool shrinks in steps when it has ended. A read may hold no more than the
+ * size limit of a reply, and only one of a slot's reads at a time may go on beyond the slot's share. An entry never waits for other runs.
  */
 import { invariant } from '../../assert.js';
 import { ChurnMap } from '../../churn-map.js';
@@ -71,7 +71,7 @@ export class Loader {
   async load(needs: readonly PageNeed[], ranges: RangeCache, waiting: object): Promise<void> {
     this.pins.add(waiting, needs);
     this.host.shared.figures.faults++;
-    // Before the load, not after: the waiting run needs what it brings.
+    // Evict before the load, not after: the waiting run needs what is loaded.
     this.trim();
     try {
       await this.loadAll(needs, ranges, waiting);
@@ -164,7 +164,7 @@ export class Loader {
       if (need.kind === 'range') await loadRange(engine, state, need.walk, ranges);
       if (need.kind !== 'silence') continue;
       await announceReading(this.host, need.entries);
-      // Announces the next part as well, as each part begins the run again.
+      // Allow twice as many entries, because each further announcement restarts the run.
       ranges.announcedEntries = 2 * need.entries;
     }
   }
@@ -209,9 +209,9 @@ interface PinnedRun {
 /**
  * Keys, pages and names that must stay in memory because a run that waits for loads will need them again.
  *
- * Kept until that run has ended, not until it has seen them once: it begins anew after each load, and two runs that together need more
- * than the pool would otherwise evict each other's keys for ever. Bounded by the requests that a slot takes, and for a read by what
- * its reply may be.
+ * Pins last until that run has ended: it begins anew after each load, and two runs that together need more
+ * than the pool would otherwise evict each other's keys for ever. They are bounded by the requests that a slot takes, and for a read by
+ * the size limit of a reply.
  */
 class Pins {
   private readonly byRun = new ChurnMap<object, PinnedRun>();

@@ -1,5 +1,5 @@
 /**
- * Some keys' names in their order, packed: what a scan needs to know of a key and no more, in a few bytes beside its name.
+ * A block of the index that scans read (key-names.ts): the names of consecutive keys, packed, each with its type and expiry.
  *
  * A key's *rank* is the six bytes of its place in hash order and then its name, in a table by range its name alone: so ranks compare byte by
  * byte as keys lie in the engine, and the rank of a position comes before those of all keys that stand there.
@@ -51,7 +51,7 @@ export class NamesBlock {
   /** True when it was read since the last search for blocks to evict: it stays this time. */
   isUsed = true;
 
-  /** The block knows every key from one rank on and before another; `to` undefined: to the slot's end. `pin`: the run that it was loaded for (loader.ts). */
+  /** The block has every key with a rank in [from, to); `to` undefined: to the slot's end. It isn't evicted while `pin` is pinned (loader.ts). */
   constructor(
     readonly isByRange: boolean,
     readonly from: Buffer,
@@ -70,7 +70,7 @@ export class NamesBlock {
     return this.bytes.length + OVERHEAD_BYTES;
   }
 
-  /** Adds a key behind all others. */
+  /** Adds a key after all others. */
   append(rank: Buffer, kind: KeyRecord['kind'], expireAtMs: number | undefined): void {
     this.insert(this.usedBytes, rank, kind, expireAtMs);
   }
@@ -101,7 +101,7 @@ export class NamesBlock {
     return undefined;
   }
 
-  /** Moves about half of its keys to a new block behind it; undefined when all share one position. */
+  /** Moves about half of its keys to a new block that follows it; undefined when all share one position. */
   split(): NamesBlock | undefined {
     let previous = 0;
     for (let at = this.behind(0); at < this.usedBytes; at = this.behind(at)) {
@@ -146,6 +146,7 @@ export class NamesBlock {
     return this.rankAt(at) + (this.isByRange ? 0 : PLACE_BYTES);
   }
 
+  /** Offset of the next row. */
   private behind(at: number): number {
     return this.rankAt(at) + this.rankLengthAt(at);
   }
@@ -200,7 +201,7 @@ export class NamesBlock {
   }
 }
 
-/** Compares two ranks. Most differ within a few bytes, and then a call of Buffer's own takes longer. */
+/** Compares two ranks. Most differ within a few bytes, and then `Buffer.compare` is slower. */
 function compareRanks(bytes: Buffer, start: number, length: number, rank: Buffer): number {
   const both = Math.min(length, rank.length);
   for (let i = 0; i < both; i++) {

@@ -23,9 +23,9 @@ const NAMES = [INTERVAL, NEW_SLOT, MERGE_TARGET, MERGE_SOURCE, LIVES, EXPECTED_S
 export class OwnKeys {
   /** The interval of keys that it had when its table was made; undefined when the table has no other slots. */
   initialInterval: Interval | undefined;
-  /** The interval since it was split or merged. */
+  /** The interval after the last split or merge, if any. */
   interval: Interval | undefined;
-  /** The new group of a split, which has to take over its keys. */
+  /** The slot that a split makes, until its rows are handed over. */
   newSlot: NewSlot | undefined;
   /** The merged group whose keys this state has to take in. */
   mergeSource: number | undefined;
@@ -43,7 +43,7 @@ export class OwnKeys {
     return this.interval ?? this.initialInterval;
   }
 
-  /** Its keys are on their way to another group. */
+  /** True while this slot is being merged away, and the target doesn't have all its keys yet. */
   get isLeaving(): boolean {
     return this.mergeTarget?.hasAll === false;
   }

@@ -4,8 +4,8 @@
  * Invariants:
  * - A shelf holds every page that the engine does not hold as it is now: `dirty` (changed since the last freeze) and frozen ones
  *   (being written by a checkpoint). Those are never evicted.
- * - A retired generation has no shelf: its pages go at once, however many. A checkpoint that freezes after that leaves a reclaim row
- *   in the engine, in the batch that takes the key's record away, and no page of that generation.
+ * - A retired generation has no shelf: its pages leave memory at once, however many. The next checkpoint to freeze writes none of
+ *   them, but a reclaim row (reclaim.ts), in the batch that removes the key's record.
  * - A live key's page that is missing here is in the engine, unless it is a sparse page of zeros (sparse-pages.ts).
  */
 import { invariant } from '../../assert.js';
@@ -32,7 +32,7 @@ export interface CachedPage {
 class Shelf {
   readonly pages = new Map<PageNumber, CachedPage>();
   dirty = new Map<PageNumber, CachedPage>();
-  /** Dirty pages from this number on are new: what the engine holds at the next freeze does not lead to them. */
+  /** Dirty pages from this number on are new: nothing in the engine refers to them until their checkpoint is written. */
   newFrom = Number.POSITIVE_INFINITY;
   bytes = 0;
   dirtyBytes = 0;
@@ -79,7 +79,7 @@ const ROW_OVERHEAD_BYTES = 4;
 /** An eviction examines at most this many pages for each one that it may drop, so that it doesn't hold up the event loop. */
 const LOOKED_AT_EACH = 5;
 
-/** The name that pins a page. No key's name holds its first character. */
+/** The name that pins a page. Its first character occurs in no key's name. */
 export function pinName({ generation, page }: PageOfGeneration): string {
   return `\u{100}${generation.name}/${page}`;
 }
@@ -91,6 +91,7 @@ export class PagePool {
   private frozen: FrozenPages | undefined;
   /** Bytes that the next freeze will take. */
   unfrozenBytes = 0;
+  /** Counts calls of `retire` and `forget`, so that `load` notices one that came while it read. */
   private retirements = 0;
   /** The clock hand of eviction: each search goes on where the last one ended. */
   private hand = this.round();

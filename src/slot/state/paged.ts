@@ -43,7 +43,7 @@ export interface PageHandle extends PageReader {
 /** Shorter reads are not loaded ahead. */
 const READ_AHEAD_ENTRIES_MIN = 64;
 
-/** Up to this many keys are looked up one by one: that takes less time than sorting them, unless pages have to be loaded, which is done for all at once. */
+/** Up to this many keys are looked up one by one if all pages are in memory: that takes less time than sorting them. */
 const FEW_KEYS = 8;
 
 /** The pages of one generation. */
@@ -221,7 +221,7 @@ function isLong(most: number): boolean {
   return most > READ_AHEAD_ENTRIES_MIN && most < Number.POSITIVE_INFINITY;
 }
 
-/** The first rank that is read, and the one behind the last. */
+/** The ranks that are read, in either direction, as [from, to). */
 function rangeOf(
   rank: number,
   direction: Direction,

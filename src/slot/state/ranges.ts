@@ -11,7 +11,7 @@ import type { Found } from './names-block.js';
 import { decodeRecord } from './record.js';
 import type { SlotState } from './state.js';
 
-/** Keys that are read at once, as most walks go on behind what they have asked for. */
+/** The fewest keys that a load asks for, since most scans go on beyond their current page. */
 const KEYS_LOADED = 500;
 /** A walk begins anew after each load, and gets more each time, up to this many keys. */
 const KEYS_LOADED_MAX = 32_000;
@@ -40,7 +40,7 @@ export async function loadRange(
   const to = walk.isBackwards ? walk.to : state.endOfUnwritten(count, walk);
   const part = { ...walk, to, count };
   const loaded = await (walk.isBackwards ? pageBehind : pageBefore)(engine, stateId, part);
-  // Otherwise records were changed and written meanwhile, and what was read may be older than what memory has evicted.
+  // If a checkpoint ended or the state was replaced meanwhile, the rows may be stale: the run then faults again.
   if (stateId === state.stateId && generation === state.generation) state.addNames(loaded, walk);
 }
 

@@ -2,8 +2,8 @@
  * Client tracking: keys that clients read on this replica and keep copies of, and the nodes to inform when one changes.
  *
  * A read is remembered before it runs. A change of the key is reported once: a client that
- * reads it again is remembered again. When single keys can't be
- * named (another leader, another state, too many keys), the nodes are notified that all of their copies may be old.
+ * reads it again is remembered again. When the changed keys can't be
+ * listed (another leader, a replaced state, FLUSHALL), the nodes are notified that all of their copies may be stale.
  */
 
 export interface StaleKeys {

@@ -1,6 +1,6 @@
 /**
- * The order of a slot's records in memory and in the engine: hash order, or in a table by range the order of their names. Also what is remembered of
- * names for that order.
+ * The order of a slot's records in memory and in the engine: hash order, or in a table by range the order of their names. Such a table also needs
+ * SCAN cursors (cursors.ts), and a sample of recently written names to choose where to split (node/peers/cut-place.ts).
  */
 import { type KeyHashes, placeOf } from '../model/keys.js';
 import { ALL_HASH_SLOTS, ALL_NAMES, type Interval, isWithin } from '../model/position.js';
@@ -66,7 +66,7 @@ class WrittenNames {
     this.seen++;
   }
 
-  /** The names between which most of those in the interval lie; undefined when too few are known. */
+  /** The 10th and 90th percentile of the sampled names in the interval; undefined when there are too few. */
   mostIn(interval: Interval): readonly [low: string, high: string] | undefined {
     const inOrder = this.names.filter((name) => isWithin(name, interval)).sort();
     const outside = Math.floor(inOrder.length / 10);

@@ -1,5 +1,5 @@
 /**
- * Keys of this slot as a unit over several slots sees and changes them elsewhere (docs/units.md).
+ * Lets a unit over several slots, which runs elsewhere, read and change keys of this slot (docs/units.md).
  *
  * Their records and pages go out as the engine would hold them, and what was done to them comes back as *effects*. A generation that
  * began elsewhere has no entry's index yet: it gets this slot's own when its effects are applied.

@@ -5,7 +5,7 @@
  * of the pool. When others need it, slots above their share give memory back.
  *
  * Invariant: `heldBytes` is the sum of what the members last reported.
- * Left out: what is dirty, which has a bound of its own (checkpoint.ts), and which records go (state.ts).
+ * Left out: what is dirty, which has a bound of its own (checkpoint.ts), and which records are evicted (state.ts).
  */
 
 /**
@@ -17,6 +17,7 @@ const RESERVED_PART = 1 / 64;
 export class SharedPool {
   private readonly members = new Set<PoolMember>();
   private heldBytes = 0;
+  /** Slots above their share are not asked again to give way until `heldBytes` reaches this. */
   private callsAtBytes = 0;
 
   /** `poolBytes` may change: what exceeds it is evicted with the next load. */

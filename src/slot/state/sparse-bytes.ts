@@ -1,8 +1,8 @@
 /**
- * The handles to a head with a long run of bytes (value-handles.ts): filters and sketches, of which a command changes a few bytes here and
+ * The handles to a value made of a head and a byte array (value-handles.ts): filters and sketches, of which a command changes a few bytes here and
  * there.
  *
- * A short run lies in the key's record. A longer one lies in pages of one size, found by their place in it: so a bit is read and set without
+ * A short array lies in the key's record. A longer one lies in pages of one size, numbered by their offset: so a bit is read and set without
  * a tree. A page that was never written is not stored (sparse-pages.ts): a filter for a billion elements is made at once.
  */
 import { packed, unpacked } from '../../bytes.js';
@@ -122,7 +122,7 @@ class Reader implements SparseBytes {
 }
 
 class Editor extends Reader implements EditableSparseBytes {
-  /** Pages that are changed, by their place in the run, until they are saved. */
+  /** Pages that are changed, by their index in the array, until they are saved. */
   private readonly pieces = new Map<number, ChangedPage>();
   private readonly pieceBytes: number;
 

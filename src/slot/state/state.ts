@@ -217,7 +217,7 @@ export class SlotState {
     const missing = keys.filter((key) => !this.cachedRecords.has(nameOf(key)));
     const engineKeys = missing.map((key) => recordKey(stateId, this.order.placeOf(key), key));
     const values = await this.engine.getMany(engineKeys);
-    // Records were changed and evicted meanwhile: what was read may be older than what was written.
+    // A checkpoint ended or the state was replaced meanwhile: what was read may be older than a record that was written and evicted since.
     if (stateId !== this.stateId || generation !== this.generation) return;
     missing.forEach((key, i) => {
       const name = nameOf(key);
@@ -301,7 +301,7 @@ export class SlotState {
       const clean = this.recordsBytes - this.unwrittenRecordBytes;
       if (this.poolBytes <= bytes || pages + records >= most || clean <= 0 || left-- === 0) break;
       if (pinned.has(cached.name) || this.dirty.has(cached) || this.frozen?.cachedRecords.has(cached)) {
-        // Moved behind the others, so that the next search doesn't meet it again.
+        // Move it to the end of the map, so that the next search doesn't meet it again.
         this.cachedRecords.delete(cached.name);
         this.cachedRecords.set(cached.name, cached);
         continue;

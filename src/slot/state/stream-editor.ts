@@ -35,7 +35,7 @@ export function editStream(host: EditHost, key: Buffer, kind: RowsKind = 'stream
 
 function recordAt(host: ReadHost, key: Buffer, kind: RowsKind): RowsRecord | undefined {
   const record = host.get(key);
-  // Handlers check the kind first. If one doesn't, that costs the command and not the process.
+  // Handlers check the kind first. If one doesn't, that fails the command and not the process.
   if (record === undefined) return undefined;
   if (record.kind !== kind || !('head' in record) || 'bytes' in record)
     throw new Error(`a handle to a ${kind} opened on a ${record.kind}`);

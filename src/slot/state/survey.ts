@@ -1,9 +1,9 @@
 /**
- * Counts on the leader what a split of a slot at a position would take away, while the slot goes on.
+ * Counts on the leader what a split of a slot at a position would take away, while the slot keeps serving.
  *
  * It walks over the records of a checkpoint, and follows every change since. So that both are of one moment, it begins right when the
- * state was written and nothing has changed yet (checkpoint.ts, writeAlone). It also finds keys whose pages lie on the other side of the cut, because
- * the keys were renamed. They must get pages of their own first, as pages are handed over by their place.
+ * state was written and nothing has changed yet (checkpoint.ts, writeAlone). It also finds keys whose pages lie on the other side of the split point:
+ * a renamed key's pages stay at its old position. Such pages must be copied first, because a split hands pages over by their position.
  */
 import type { Engine, EngineIterator } from '../../storage/engine/engine.js';
 import { nameOf, parseRecordKey, recordRangeEnd, recordRangeStart } from '../model/keys.js';
@@ -15,9 +15,9 @@ import { decodeRecord } from './record.js';
 const STEP_ROWS = 200;
 
 export class Survey {
-  /** Keys behind the cut. */
+  /** Number of keys that the new slot would get. */
   keys = 0;
-  /** Names of keys whose pages lie on the other side of the cut. */
+  /** Names of keys whose pages lie on the other side of the split point. */
   readonly misplaced = new Set<string>();
   /** Keys that have changed since the walk began, and are or were misplaced: the walk's records of them are stale. */
   private readonly known = new Set<string>();

@@ -1,9 +1,9 @@
 /**
  * Strings: the handles of value-handles.ts, over a Buffer in the key's record or over pages.
  *
- * A string that is longer than the bound lies in pages of one size, numbered by their place in it: so a byte is found without a
- * tree, and a change writes the pages that it touches. What replaces a whole string does not come here (Txn.put); one that has
- * got long here goes to pages, and stays there. Pages of zeros are written like others: a missing page is damage.
+ * A string longer than `stringBytesMax` lies in pages of one size, numbered by their offset: so a byte is found without a
+ * tree, and a change writes the pages that it touches. A whole string is replaced by `Txn.put`, without a handle. A string that
+ * outgrows the bound moves to pages, and stays there. Pages of zeros are written like others: a missing page is damage.
  */
 
 import type { Generation, LongString } from '../model/body.js';
@@ -57,7 +57,7 @@ export function pagesOfTexts(host: ReadHost, keys: readonly Buffer[]): PageOfGen
 
 function stringAt(host: ReadHost, key: Buffer): StringRecord | undefined {
   const record = host.get(key);
-  // Handlers check the kind first. If one doesn't, that costs the command and not the process.
+  // Handlers check the kind first. If one doesn't, that fails the command and not the process.
   if (record !== undefined && record.kind !== 'string')
     throw new Error(`a door to a string opened on a ${record.kind}`);
   return record;

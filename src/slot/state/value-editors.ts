@@ -82,7 +82,7 @@ function collectionAt(
 ): CollectionRecord | undefined {
   const record = host.get(key);
   if (record === undefined) return undefined;
-  // Handlers check the kind first. If one doesn't, that costs the command and not the process.
+  // Handlers check the kind first. If one doesn't, that fails the command and not the process.
   if (record.kind === 'string' || 'head' in record || !kinds.includes(record.kind)) {
     throw new Error(`a door to a ${kinds} opened on a ${record.kind}`);
   }

@@ -55,6 +55,7 @@ export abstract class BaseView implements View, PageReader {
   private name = '';
   /** Entries of collections that this run walks through. */
   protected entriesRead = 0;
+  /** True within `blindly`: stored keys count as absent. */
   private isBlind = false;
 
   constructor(
@@ -65,6 +66,7 @@ export abstract class BaseView implements View, PageReader {
 
   abstract get(key: Buffer): KeyRecord | undefined;
   abstract size(): number;
+  /** The run's unpublished changes, which a scan merges in; undefined if there are none. */
   protected abstract overlay(): Iterable<CachedRecord> | undefined;
   /** True when the run has cleared the slot: it sees only its own changes. */
   protected abstract readonly hidesStored: boolean;

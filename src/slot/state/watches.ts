@@ -2,7 +2,7 @@
  * Keys that clients watch, and whether they were touched since: for transactions that are to be done only if nothing they were
  * computed from has changed.
  *
- * Kept by the slot's leader in memory. Where it can't tell (another leader, a state that was replaced, a key that many others pushed out)
+ * Kept by the slot's leader in memory. Where it can't tell (another leader, a replaced state, a key forgotten beyond `WATCHED_MAX`)
  * the answer is "touched", and the client begins again.
  */
 import { KeyReaders } from './readers.js';

@@ -2,7 +2,7 @@
  * The Txn that handlers get, over one slot's state: the writes of one lone command, or of all the commands of an atomic group.
  *
  * A run's effects, on records and on pages, live in an overlay until `commit`; a run that threw is dropped with its overlay,
- * so a page fault or a failing handler leaves no trace. Pages that a run wrote for a key that it then took away are never published.
+ * so a page fault or a failing handler leaves no trace. Pages that a run wrote for a key that it then deleted are never published.
  */
 import { invariant } from '../../assert.js';
 import type { ModuleKind } from '../../module-kinds.js';
@@ -73,7 +73,7 @@ export class WriteTxn extends BaseView implements Txn, PageHandle {
     nowMs: number,
     ranges: RangeCache,
     private readonly lives: Lives,
-    /** Whether a client follows what is done to keys. */
+    /** Whether any client listens to key events. */
     private readonly isFollowed = false,
   ) {
     super(state, nowMs, ranges);
@@ -272,6 +272,7 @@ export class WriteTxn extends BaseView implements Txn, PageHandle {
     }
   }
 
+  /** Names of the generations that the run's written records refer to. */
   private keptLives(): ReadonlySet<string> {
     let kept: Set<string> | undefined;
     this.effects.each((record) => {

@@ -5,8 +5,8 @@
  * lacks of a level is loaded together. A change then makes each page anew once, from the leaves up; one that got too large
  * becomes as many as it needs. A tree that was empty is built full.
  *
- * Pages that got small are not joined on the way: each is visited afterwards (splice.ts), and its neighbours are loaded before, all
- * of them together.
+ * Pages that became underfull are joined with their neighbours after the pass (splice.ts). The pass prefetches the neighbours of all such
+ * leaves together.
  */
 import { invariant } from '../../assert.js';
 import { type ByteList, type ListSlice, listOf, NO_BYTES, replacedIn, stringAt } from './byte-list.js';
@@ -241,7 +241,7 @@ class Pass {
     if (wanted.length > 0) prefetchAll(this.pages, wanted);
   }
 
-  /** The page after everything below it is stored; itself when nothing has changed. */
+  /** Stores the changed pages below this one, and returns its new content: `visit.page` itself if nothing has changed. */
   private contentOf(visit: Visit): TreePage {
     if (visit.page.kind === 'leaf') return visit.content;
     const { page, below } = visit;

@@ -1,5 +1,5 @@
 /**
- * The changes that both kinds of tree make, as splices.
+ * Inserts, replaces and removes entries, for both kinds of tree (ordered.ts, positional.ts). The general case is in splice.ts.
  */
 import { invariant } from '../../assert.js';
 import { pushAll } from '../../lists.js';
@@ -88,7 +88,7 @@ export function removeRange(
   return splice(pages, shape, root, left!, pastIt(right!), listOf(NONE));
 }
 
-/** Appends entries behind the last, many with each splice. */
+/** Appends entries at the end, many with each splice. */
 export function appendAll(
   pages: Pages,
   shape: TreeShape,

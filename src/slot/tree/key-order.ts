@@ -1,7 +1,7 @@
 /**
  * Sorts many keys bytewise, much faster than a comparing sort does: by four bytes at a time, as numbers.
  *
- * Keys begin with a hash or a score (keys.ts), so four bytes distinguish nearly all of them, and eight the rest.
+ * Most keys begin with a hash or a score (state/fields.ts), so four bytes distinguish nearly all of them, and eight the rest.
  */
 
 /** Most keys for the numeric sort: four bytes of a key (32 bits) and its index (21 bits) must fit into one double. */

@@ -1,8 +1,8 @@
 /**
  * A tree of keys in bytewise order, each with a value: hash, set, sorted set, stream.
  *
- * It lives as long as one run: `root` is what the run's record must keep. Bytes given in are copied; those given out are never
- * changed. Ranks are from 0, ranges of ranks exclude their end; an iteration must not continue after a change.
+ * An instance serves one run of a command; the caller stores `root` in the key's record. Bytes passed in are copied; those returned never
+ * change. Ranks are from 0, ranges of ranks exclude their end; an iteration must not continue after a change.
  */
 import { invariant } from '../../assert.js';
 import { changeKeys, type KeyChange, valuesOf } from './batch.js';
@@ -29,7 +29,7 @@ export interface TreeEntry {
   readonly value: Buffer;
 }
 
-/** How many keys are below a key, and whether it is there itself. */
+/** How many keys sort before a key, and whether the tree has that key. */
 export interface KeyRank {
   readonly rank: number;
   readonly found: boolean;

@@ -1,8 +1,8 @@
 /**
  * A page of a collection's tree: plain data that never changes, its rows, and how it is stored.
  *
- * A leaf's row is an entry: a value, or a key and a value. An inner page's row is a child: its page number, the entries below it,
- * and in an ordered tree a separator: every key below the child is at or above it, every key before the child is below it. The
+ * A leaf's row is an entry: a value, or a key and a value. An inner page's row is a child: its page number, the count of entries below it,
+ * and in an ordered tree a separator: keys in the child's subtree are >= the separator, and keys in earlier children are < it. The
  * first row's separator is empty: its bound is the one that the page itself has in its parent.
  *
  *   u8 version (1) | u8 kind | varint rows | inner: rows x (varint page, varint count) |
@@ -96,7 +96,7 @@ export function sizeOf(page: TreePage): number {
   return sizeOfRows(page, 0, rowsOf(page));
 }
 
-/** One page of the slices' rows, however large; all are of the kind of `like`. */
+/** Joins the slices' rows into one page, however large. All slices must be of the same kind of page as `like`. */
 export function joinRows(like: TreePage, slices: readonly RowSlice[]): TreePage {
   const parts = slices.filter(({ from, to }) => from < to);
   return like.kind === 'leaf' ? joinLeaves(like.width, parts) : joinInners(like, parts);

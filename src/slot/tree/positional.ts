@@ -1,8 +1,8 @@
 /**
  * A tree of values by rank: a list.
  *
- * It lives as long as one run: `root` is what the run's record must keep. Bytes given in are copied; those given out are never
- * changed. Ranks are from 0, ranges of ranks exclude their end; an iteration must not continue after a change.
+ * An instance serves one run of a command; the caller stores `root` in the key's record. Bytes passed in are copied; those returned never
+ * change. Ranks are from 0, ranges of ranks exclude their end; an iteration must not continue after a change.
  */
 import { invariant } from '../../assert.js';
 import { stringAt } from './byte-list.js';
@@ -46,12 +46,12 @@ export class PositionalTree extends CountedTree {
     return valueAt(path);
   }
 
-  /** Adds the values behind the last, in this order. */
+  /** Appends the values in this order. */
   pushLast(values: Iterable<Buffer>): void {
     this.root = appendAll(this.pages, this.shape, this.root, rowsOfValues(values));
   }
 
-  /** Adds the values before the first: the first of them is the first afterwards. */
+  /** Prepends the values, keeping their order. */
   pushFirst(values: readonly Buffer[]): void {
     this.insertAt(0, values);
   }

@@ -2,8 +2,8 @@
  * Reads a range of ranks, leaf by leaf, either way.
  *
  * Pages are read when the reader gets to them, and prefetched in windows that grow: a reader that stops early has loaded little,
- * one that goes on repeats its run a few times only. A caller that needs all of them calls `readAhead` first, which costs
- * no more than the inner pages each time.
+ * and one that goes on is restarted by few page faults. A caller that needs the whole range calls `readAhead` first, which reads
+ * only the inner pages at each restart.
  */
 import { invariant } from '../../assert.js';
 import { type ByteList, isAt, opened } from './byte-list.js';
@@ -18,7 +18,7 @@ const WINDOW_PAGES_MAX = 256;
 /** A reader that has read this many entries is assumed to read the whole range, which is then announced (`Pages.willRead`). */
 const BEGUN_ENTRIES = 4096;
 
-/** Up to this many rows are taken out of a leaf one by one; for more it is opened whole, which costs as much as a dozen. */
+/** Up to this many rows are taken out of a leaf one by one; for more it is unpacked whole, which costs as much as a dozen rows. */
 const FEW_ROWS = 16;
 
 export type Direction = 1 | -1;

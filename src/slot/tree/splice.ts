@@ -57,7 +57,7 @@ import {
 } from './writer.js';
 
 /**
- * Replaces the entries from the one that `left` leads to up to the one that `right` leads to, without that one. Both paths
+ * Replaces the entries from the end of path `left` up to but excluding the end of path `right` with `entries`. Both paths
  * are empty in an empty tree; `right` never leads to a leaf's first row unless `left` leads to the same leaf.
  */
 export function splice(
@@ -219,7 +219,7 @@ class Splice {
     return ends.filter(([, sizeBytes]) => isSlim('leaf', 1, sizeBytes, target));
   }
 
-  /** The page beside the content, below the same parent; undefined where there is none, or it was taken in. */
+  /** The page beside the content, below the same parent; undefined if there is none, or it is joined already. */
   private neighbour(side: Side, depth: number): Neighbour | undefined {
     const { parent, row, number } = this.beside(side, depth);
     const isTaken = side === 'left' ? this.firstRow <= row : this.lastRow >= row;
@@ -293,7 +293,7 @@ class Splice {
     if (there.length > 0) prefetchAll(this.pages, there);
   }
 
-  /** Whether the inner page may become underfull, assuming that the child on the path and both its neighbours go. */
+  /** Whether the inner page may become underfull, assuming that the child on the path and both its neighbours are removed. */
   private maySlim(depth: number): boolean {
     const left = this.left[depth]!;
     const right = this.right[depth]!;
@@ -304,6 +304,7 @@ class Splice {
     return isSlim('inner', rowsLeft + rowsRight, sizeBytes, this.shape.pageBytesTarget);
   }
 
+  /** Whether the two paths go through different pages at this depth. */
   private isParted(depth: number): boolean {
     return this.left[depth]!.number !== this.right[depth]!.number;
   }

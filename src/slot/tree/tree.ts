@@ -17,7 +17,7 @@
  * An entry larger than a page stands alone in a leaf of its size: it is read and written whole anyway, and its neighbours change
  * without it. A chain of pages would save nothing: all of it would be read, and written, whenever one of its pages is.
  *
- * What memory lacks makes `Pages.read` throw; nothing here catches it. The run is dropped with all it wrote, the page is loaded,
+ * `Pages.read` throws if a page is not in memory; nothing here catches it. The run is dropped with all it wrote, the page is loaded,
  * and the run begins anew. Reading goes level by level, and loads known pages ahead (`prefetch`), so that an
  * operation on a wholly cold tree is run at most depth + 2 times, and once more for each group of pages where it reads or frees many.
  */
@@ -43,7 +43,7 @@ export interface Pages {
   /** A number that the collection never had: at or above the `nextPage` of all its roots. */
   allocate(): PageNumber;
   free(page: PageNumber): void;
-  /** Throws like `read`, naming all that memory lacks of these, so that they are loaded together. */
+  /** Throws like `read`, naming every one of these pages that is not in memory, so that they are loaded together. */
   prefetch?(pages: readonly PageNumber[]): void;
   /** Announces that so many entries are going to be read. May throw like `read`. */
   willRead?(entries: number): void;
@@ -201,7 +201,7 @@ export function* allPages(pages: Pages, root: TreeRoot): Iterable<readonly [Page
   }
 }
 
-/** Frees a page of `height` levels and all below it; leaves are not read for it. */
+/** Frees the subtrees whose roots are `tops`, each `height` levels high, without reading their leaves. */
 export function freeAll(pages: Pages, tops: readonly PageNumber[], height: number): void {
   let level = tops;
   for (let left = height; left > 1 && level.length > 0; left--) {
