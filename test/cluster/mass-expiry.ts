@@ -13,6 +13,8 @@ const PIPELINE = 1000;
 const STAYING = 100;
 /** Keys that are asked for when their time has come, their removal perhaps not. */
 const ASKED = 500;
+/** The other clients begin this long before the keys die. */
+const LOAD_BEFORE_MS = 2000;
 const SETTLE_MS_MAX = 120_000;
 
 export interface MassExpiry {
@@ -42,6 +44,7 @@ export async function massExpiry(cluster: TalusCluster, keys: number): Promise<M
     NODES.map(() => keys + STAYING),
   );
 
+  await sleep(Math.max(0, atMs - LOAD_BEFORE_MS - Date.now()));
   const load = new Load(cluster.port + 1, 'load', BUSY);
   const gap = watchGap(load);
   await load.progress(200);

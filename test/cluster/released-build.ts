@@ -37,6 +37,7 @@ export function buildReleased(commit: string = FIRST_RELEASE): ReleasedBuild | u
     join(packages, 'typescript', 'bin', 'tsc'),
     '-p',
     join(folder, 'tsconfig.json'),
+    '--noCheck',
   ]);
   return {
     program: join(folder, 'bin', 'talus.js'),

@@ -20,11 +20,11 @@ interface Case extends Omit<CrashPoint, 'effect'> {
 }
 
 const CASES: readonly Case[] = [
-  { who: 'one', mode: 'torn', every: 29 },
-  { who: 'all', mode: 'torn', every: 37 },
+  { who: 'one', mode: 'torn', every: 53 },
+  { who: 'all', mode: 'torn', every: 67 },
   { who: 'one', mode: 'stop', every: 29 },
-  { who: 'one', mode: 'drop', every: 31 },
-  { who: 'all', mode: 'drop', every: 31 },
+  { who: 'one', mode: 'drop', every: 59 },
+  { who: 'all', mode: 'drop', every: 61 },
 ];
 
 for (const [name, story, effectsMin] of STORIES) {

@@ -9,7 +9,8 @@ import { simulate } from './simulate.js';
 import { floorsOf } from './swarm.js';
 import { Totals } from './totals.js';
 
-const SEEDS = 40;
+/** seeds.long.ts runs many more. */
+const SEEDS = 20;
 /** Whatever makes two runs differ shows in many seeds; `npm run sim` runs each of them twice. */
 const TWICE_EVERY = 10;
 
@@ -58,6 +59,8 @@ test(`${SEEDS} random worlds keep every promise, and some of them twice in the s
   const failures: string[] = [];
   await runBatch({
     jobs: jobsOf(1, SEEDS, { form: 'short' }, TWICE_EVERY),
+    // Other test files have the other cores, and each worker compiles the program anew.
+    workers: 1,
     take: (report) => {
       totals.add(report);
       if (report.kind === 'failed') failures.push(`seed ${report.seed}: ${report.message}`);
