@@ -54,6 +54,7 @@ import { checkDatabase, checkNewTable, checkNode, checkReplicas, type NewTable }
 export interface ManagerOptions extends PasswordHashing {
   readonly store: MetadataStore;
   readonly env: Env;
+  /** The comparison that makes a write to the store fail once this PM has lost leadership; undefined while it doesn't lead. */
   fence(): StoreCompare | undefined;
   readonly founding?: CatalogOptions['founding'];
   /** Nodes that must be alive before table `default` is made. */
@@ -91,6 +92,7 @@ export class Manager {
   readonly rivals: Rivals;
   readonly growth: Growth;
   readonly home: Home;
+  /** Its `check` holds decisions back until nodes have reported, and refuses them if the store was restored from an older copy. */
   private readonly metadata: NewestMetadata;
   private readonly balancer: Balancer;
   private topologyNow: Topology | undefined;
@@ -295,6 +297,7 @@ export class Manager {
       const why = `node ${toNodeId} is about to lose its replica of slot ${slot} of ${table}`;
       throw new PmError('FAILED_PRECONDITION', why);
     }
+    // The balancer must not move the leadership back at once.
     this.balancer.rest(groupId);
     this.nodeRegistry.sessionOf(leader.nodeId)?.sendTransfers([{ groupId, toNodeId }]);
     await this.awaitLeader(groupId, toNodeId);
@@ -331,6 +334,7 @@ export class Manager {
   }
 
   private announce(state: State): void {
+    // `talus pm move` has marked this store, so its topology is not the cluster's.
     const { move } = state.cluster;
     if (move !== undefined) {
       this.options.env.log.warn('this PM decides nothing', { why: markText(move) });

@@ -3,8 +3,9 @@
  * and says what is lost with the others; the decision is saved in the metadata.
  *
  * Raft can't tell nodes that are lost from nodes that can't be reached, so an operator has to decide. The remaining copy with the most up-to-date
- * log, by Raft's rule, is the survivor; its node acts when it gets the topology (node/replicas/survivors.ts). The lost copies no longer count. Other
- * living nodes of the slot stay desired, under new incarnations, and the slot gets further copies as machines join (growth.ts).
+ * log, by Raft's rule, is the survivor; its node acts when it gets the topology (node/replicas/survivors.ts). The lost members are *given up*: nodes
+ * ignore their messages from then on. The slot's other living nodes stay desired, but as new members, which the survivor fills; their old copies are
+ * removed later. The slot gets further copies as machines join (growth.ts).
  */
 
 import { invariant } from '../../assert.js';

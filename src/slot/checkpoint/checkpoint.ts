@@ -6,11 +6,9 @@
  * always its state after exactly the entries up to the stored applied index. Every batch
  * is synced: LevelDB may lose an unsynced batch and keep a later one.
  *
- * The size of a batch has a bound, because each slot's unwritten changes have one: a slot
- * that has reached it applies nothing more until it is frozen.
- * One slot's dirty pages may exceed the limit for a batch of several slots: each member that is added to a large collection changes a page,
- * and the longer that page stays unwritten, the more members share one write. If a slot exceeds that limit, its new pages are written
- * before the batch (batch.ts); its other changes make the batch larger.
+ * A batch is bounded, because a slot stops applying until it is frozen when it has `checkpointBytesMax` of dirty records, or `slotDirtyBytesMax`
+ * of records and pages. Pages get the larger allowance because the longer a page stays dirty, the more changes share its one write. Slots
+ * share a batch up to `checkpointBytesMax`; a slot with more gets a batch of its own, and its new pages are written before it (batch.ts).
  *
  * A *round* checkpoints all slots, and then does some *clearing*: it deletes abandoned states (garbage.ts) and unused pages (reclaim.ts).
  */
@@ -63,7 +61,7 @@ const SUM_EVERY = 32;
 
 /** Compares a slot's state with the engine's. */
 export interface WrittenNow {
-  /** The engine's meta, if the engine has the state as it is. */
+  /** The meta of the last checkpoint, if nothing has changed since; else undefined. */
   readonly writtenMeta: StateMeta | undefined;
   /** Whether the slot has applied exactly up to this index, and no part of the next entry. */
   isAt(index: number): boolean;
@@ -176,8 +174,8 @@ export class Checkpointer {
   }
 
   /**
-   * Writes a checkpoint of this slot alone, as it is now, together with `more`: until the next turn of the event loop, memory and engine
-   * have the same state. Call it only within `exclusive`. If the slot can't be frozen now, `more` is not called.
+   * Writes checkpoints of this slot alone until the engine has its present state, the last one in one batch with `more`. Splits and merges need
+   * that, because they hand over the engine's rows. Call it only within `exclusive`. If the slot can't be frozen now, `more` is not called.
    */
   async writeAlone(slot: Checkpointed, now: WrittenNow, more: MoreWrites): Promise<void> {
     for (let isNow = false; !isNow; ) {

@@ -1,4 +1,4 @@
-/** Counted lists, and commands as lists of their arguments, in all of the project's binary formats. */
+/** Length-prefixed lists, and commands as lists of their arguments, in all of the project's binary formats. */
 import type { ByteReader, ByteWriter } from '../../bytes.js';
 
 export function encodeArgv(out: ByteWriter, argv: readonly Buffer[]): void {

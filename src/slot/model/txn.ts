@@ -141,6 +141,7 @@ export interface View {
   internalBytes(prefix: string): number;
 }
 
+/** What a write's handler works on. `WriteTxn` (state/write-txn.ts) implements it; `TrialTxn` for a trial that may not change anything. */
 export interface Txn extends View {
   /** Makes or replaces the key whole, expiry included. */
   put(key: Buffer, record: KeyRecord): void;

@@ -1,5 +1,5 @@
 /**
- * Moves slot time on when keys have expired, so that their removal is logged also where no client writes.
+ * Moves slot time on when keys have expired, so that their removal is logged also where no client writes. `removeDue` (apply/apply.ts) removes them.
  *
  * One entry removes a bounded number of keys, and only a few if it also has clients' commands. When more are due, such as a million that expire
  * together, the node's slots take turns with entries that do nothing else, and pause in between, so that clients have most of the event loop.

@@ -161,7 +161,7 @@ class Replay {
   }
 
   /**
-   * The last segment, cut where it ends, ready for the next frame. Synced with its name before anyone hears what is in it: the
+   * Opens the last segment for the next frame, and cuts off its torn tail. It is synced with its name before its contents are used: the
    * process before this one may have been killed between writing and syncing, and then what was read is in memory only.
    */
   async openLast(): Promise<AppendFile | undefined> {
