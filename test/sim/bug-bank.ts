@@ -76,16 +76,19 @@ export function misfits({ name, edits }: Bug): readonly string[] {
   });
 }
 
+type Worlds = 'carried' | 'disks' | 'members' | 'long';
+
 /** The worlds in which a bug is looked for, by the files that it changes. All other bugs are looked for in long worlds. */
-const WORLDS: readonly (readonly [paths: RegExp, worlds: 'carried' | 'disks'])[] = [
+const WORLDS: readonly (readonly [paths: RegExp, worlds: Worlds])[] = [
   [
     /^src\/(pm\/stores\/slot|node\/replicas\/manager-replica|commands\/metadata-step|cluster\/metadata-slot)\.ts$/,
     'carried',
   ],
   [/^src\/pm\/copies\//, 'disks'],
+  [/^src\/pm\/tables\.ts$/, 'members'],
 ];
 
-export function worldsOf({ edits }: Bug): 'carried' | 'disks' | 'long' {
+export function worldsOf({ edits }: Bug): Worlds {
   return WORLDS.find(([paths]) => edits.some(({ path }) => paths.test(path)))?.[1] ?? 'long';
 }
 

@@ -76,6 +76,8 @@ export interface RunOptions {
   readonly by?: 'range';
   /** The nodes carry the placement manager. */
   readonly isCarried?: boolean;
+  /** Every second fault is a change of members, so that nodes leave a group and come back to it. */
+  readonly changesMembers?: boolean;
   /** No random run, but a table that grows under load (growth-world.ts). */
   readonly isGrowing?: boolean;
 }
@@ -87,12 +89,16 @@ export function simulate(seed: number, options: RunOptions = {}): Promise<RunRes
   return runWorld(world, (own) => randomRun(own, options));
 }
 
-function restricted(scenario: Scenario, { by, isCarried, faults, commands }: RunOptions): Scenario {
+function restricted(scenario: Scenario, options: RunOptions): Scenario {
+  const { by, isCarried, changesMembers, faults, commands } = options;
+  const planned = scenario.faults.map((fault) =>
+    changesMembers && fault.number % 2 === 0 ? { ...fault, kind: 'membership' as const } : fault,
+  );
   return {
     ...scenario,
     ...(by && { by }),
     ...(isCarried && { isCarried }),
-    ...(faults && { faults: scenario.faults.filter(({ number }) => faults.includes(number)) }),
+    faults: planned.filter(({ number }) => faults?.includes(number) ?? true),
     // Smaller than it is, nothing is owed.
     ...(commands !== undefined && { commands, answersMin: 0 }),
   };
