@@ -183,6 +183,8 @@ export async function huntAll(
 
 /** Which judge a failure's words come from. */
 const JUDGES: readonly (readonly [words: RegExp, judge: string])[] = [
+  [/^lost disks/, 'lost disks'],
+  [/writes cut/, 'cut writes'],
   [/is committed, on disk only/, 'durability at commit'],
   [/on its disk|its disk says|its engine holds/, 'save, then say'],
   [/both \d+ and \d+ lead/, 'one leader a term'],
@@ -207,13 +209,13 @@ const JUDGES: readonly (readonly [words: RegExp, judge: string])[] = [
   [/half of an MSET/, 'atomicity'],
   [/half of (a unit|#)|no order explains|saw .*, others/, 'units over slots'],
   [/alive after its time/, 'expiry'],
-  [/elsewhere, .* on machine|a row of state|keys came or went|state of no replica/, 'equal replicas'],
+  [/elsewhere, .* on machine|a row of state|rows under|keys came or went|state of no replica/, 'equal replicas'],
   [/a lease of term/, 'leases'],
   [/was decided twice|^operator-/, 'decisions'],
   [/is wished again/, 'member ids'],
   [/^waited|still refused|not settled/, 'liveness'],
   [/did not end/, 'endless loop'],
-  [/stopped: |stays shut|is damaged/, "the program's own alarm"],
+  [/stopped: |a row of another state|stays shut|is damaged/, "the program's own alarm"],
   [/at most .* are allowed|events wait/, 'bounds'],
   [
     /increments answered|acknowledged, .* possible|a word twice|is lost|never asked for/,
