@@ -209,7 +209,10 @@ const JUDGES: readonly (readonly [words: RegExp, judge: string])[] = [
   [/half of an MSET/, 'atomicity'],
   [/half of (a unit|#)|no order explains|saw .*, others/, 'units over slots'],
   [/alive after its time/, 'expiry'],
-  [/elsewhere, .* on machine|a row of state|rows under|keys came or went|state of no replica/, 'equal replicas'],
+  [
+    /elsewhere, .* on machine|a row of state|rows under|keys came or went|state of no replica/,
+    'equal replicas',
+  ],
   [/a lease of term/, 'leases'],
   [/was decided twice|^operator-/, 'decisions'],
   [/is wished again/, 'member ids'],
