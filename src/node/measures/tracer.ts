@@ -2,7 +2,7 @@
  * Traces of requests, as OpenTelemetry's spans: from the node that the client is connected to, to the leader, its log and its state.
  *
  * A share of all requests is traced. The node that sends a request to a leader sends the trace's id with it, so that both spans belong to one trace.
- * Of the client's request only the command's name is recorded.
+ * A span records the command's name, and nothing else of the client's request.
  *
  *   GET, SET ...     at the client's node, from the request's arrival to its reply
  *     slot           for each slot that is asked: until it has answered
