@@ -47,6 +47,13 @@ export class Leftovers {
     });
   }
 
+  /** How many rounds of so many steps it takes until the state has no row left. */
+  async roundsToEmpty(stateId: number, steps: number): Promise<number> {
+    let rounds = 0;
+    for (; (await this.rowsOf(stateId)) > 0; rounds++) await this.round(steps);
+    return rounds;
+  }
+
   async rowsOf(stateId: number): Promise<number> {
     return (await allRows(this.engine, stateRange(stateId))).length;
   }

@@ -6,8 +6,7 @@ import { Leftovers } from './reclaim-stage.js';
 test('what is left of a set of two million members, 90,000 pages, takes three rounds of the largest size', async () => {
   const leftovers = new Leftovers();
   await leftovers.add(1, 60);
-  let rounds = 0;
-  for (; (await leftovers.rowsOf(1)) > 0; rounds++) await leftovers.round(50);
+  const rounds = await leftovers.roundsToEmpty(1, 50);
   // Each generation ends with half a step.
   assert.ok(rounds <= 3, `${rounds} rounds`);
 });

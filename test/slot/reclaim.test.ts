@@ -24,8 +24,7 @@ test('a slot with much to reclaim does not keep the others waiting', async () =>
 test('what is left of a set of 200,000 members, 9,000 pages, takes three rounds of five steps', async () => {
   const leftovers = new Leftovers();
   await leftovers.add(1, 6);
-  let rounds = 0;
-  for (; (await leftovers.rowsOf(1)) > 0; rounds++) await leftovers.round(5);
+  const rounds = await leftovers.roundsToEmpty(1, 5);
   // Each generation ends with half a step.
   assert.ok(rounds <= 3, `${rounds} rounds`);
 });
