@@ -12,8 +12,9 @@
  *   5  slots may be split and merged
  *   6  RESTORE reads values of Redis 8.6 to 8.10; slots tell whether what a unit has read is still so; filters and
  *      sketches; JSON documents; tables are sent and stored as changes; the manager's metadata in a slot
+ *   7  the commands and options of Redis 7.4; replica consistency checks; range checks when an entry is applied
  */
-export const FEATURE_LEVEL = 6;
+export const FEATURE_LEVEL = 7;
 
 /** From this level on nodes forward pub/sub messages to each other. */
 export const CHANNELS_LEVEL = 2;
