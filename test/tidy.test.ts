@@ -34,7 +34,7 @@ const ARROWS: Readonly<Record<string, readonly string[]>> = {
     'rdb',
     'cluster',
   ],
-  scripting: ['commands', 'slot/model/txn', 'resp/reply', 'resp/number'],
+  scripting: ['commands', 'cluster/features', 'slot/model/txn', 'resp/reply', 'resp/number'],
   rpc: ['raft', 'cluster'],
   join: ['rpc'],
   node: ['raft', 'resp', 'storage', 'slot', 'commands', 'scripting', 'rpc', 'join', 'cluster', 'transfer'],

@@ -28,8 +28,6 @@ export const RECOVERY_LEVEL = 4;
 export const SPLITS_LEVEL = 5;
 /** Nodes below it refuse what the newest versions of Redis dump. */
 export const VALUES_LEVEL = 6;
-/** Nodes below it have no JSON documents. */
-export const DOCUMENTS_LEVEL = 6;
 /** Nodes below it can't validate that what a unit has read is unchanged. */
 export const UNLOGGED_READS_LEVEL = 6;
 /** Nodes below it have no filters and sketches. */
@@ -40,6 +38,8 @@ export const TABLE_CHANGES_LEVEL = 6;
 export const MANAGER_LEVEL = 6;
 /** Nodes below it don't say for which keys a WATCH or a transaction is meant, so a slot can't tell whether these were routed right. */
 export const SENT_BACK_LEVEL = 6;
+/** From this level on, a script may only call commands that the level of its log entry includes. */
+export const SCRIPT_LEVEL_CHECK_LEVEL = 7;
 /** Nodes below it don't accept the mark of a traced request. */
 export const TRACES_LEVEL = 4;
 /** Nodes below it ignore users, and let every client do everything. */

@@ -82,6 +82,7 @@ function popListRow(name: 'blpop' | 'brpop', summary: string): WriteRow {
     name,
     summary,
     since: '2.0.0',
+    level: 2,
     group: 'list',
     complexity: 'O(N) where N is the number of provided keys.',
     arity: -3,
@@ -107,6 +108,7 @@ function popScoredRow(name: 'bzpopmin' | 'bzpopmax', summary: string): WriteRow 
     name,
     summary,
     since: '5.0.0',
+    level: 2,
     group: 'sorted-set',
     complexity: 'O(log(N)) with N being the number of elements in the sorted set.',
     arity: -3,
@@ -135,6 +137,7 @@ function firstThere(txn: Txn, names: readonly Buffer[], kind: 'list' | 'zset'): 
 
 const MANY = {
   since: '7.0.0',
+  level: 2,
   complexity:
     'O(N+M*log(K)) where N is the number of keys, M the number of elements popped, K the size of the collection.',
   arity: -5,
@@ -196,6 +199,7 @@ const blmove = {
   name: 'blmove',
   summary: `Pops an element from a list, pushes it to another list and returns it. ${MOVED}`,
   since: '6.2.0',
+  level: 2,
   arity: 6,
   ...traits(['list', 'blocking'], ['write', 'denyoom', 'blocking']),
   keys: keys(keyAt(1, 'RW', 'access', 'delete'), keyAt(2, 'RW', 'insert')),
@@ -213,6 +217,7 @@ const brpoplpush = {
   name: 'brpoplpush',
   summary: `Pops an element from the tail of a list, pushes it to the head of another list and returns it. ${MOVED}`,
   since: '2.2.0',
+  level: 2,
   arity: 4,
   ...traits(['list', 'blocking'], ['write', 'denyoom', 'blocking']),
   waits: ONE_SOURCE,

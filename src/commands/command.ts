@@ -121,18 +121,24 @@ export interface RowBase {
   /** How a command waits until there is something for it. */
   readonly waits?: Waits;
   readonly subcommands?: readonly CommandRow[];
-  /** The feature level that such a call needs, where options came later than the command (levels.ts). */
-  level?(args: Args): number;
 }
 
-export interface ReadRow extends RowBase {
+/** A command that runs in a slot, and that all replicas must therefore understand (levels.ts). */
+export interface SlotRow extends RowBase {
+  /** The feature level that introduced the command. A new command takes the value of `FEATURE_LEVEL` (cluster/features.ts). */
+  readonly level: number;
+  /** The feature level that the options of this call need, if some are newer than the command. The arguments are valid. */
+  optionsLevel?(args: Args): number;
+}
+
+export interface ReadRow extends SlotRow {
   /** Throws CommandError on arguments that Redis would refuse. Run at the gate, before anything is logged. */
   validate?(args: Args): void;
   /** `scripts`: for the few that run some. */
   read(view: View, args: Args, ctx: ReadContext, scripts: ScriptEngine): Reply;
 }
 
-export interface WriteRow extends RowBase {
+export interface WriteRow extends SlotRow {
   validate?(args: Args): void;
   /** As how many arguments it counts where one of them holds much. */
   weight?(args: Args): number;

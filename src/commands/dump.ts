@@ -35,6 +35,7 @@ const dump = {
   name: 'dump',
   summary: "Returns a key's value in the serialization of Redis.",
   since: '2.6.0',
+  level: 2,
   group: 'generic',
   complexity: 'O(N) where N is the size of the value.',
   arity: 2,
@@ -126,6 +127,7 @@ const restore = {
   name: 'restore',
   summary: 'Creates a key from the serialization of a value, as DUMP gives it.',
   since: '2.6.0',
+  level: 2,
   group: 'generic',
   complexity: 'O(N*log(N)) where N is the size of the value.',
   arity: -4,
@@ -259,6 +261,7 @@ const restoreAsking = {
   ...restore,
   name: 'restore-asking',
   since: '3.0.0',
+  level: 2,
   group: 'server',
   ...traits(['keyspace', 'dangerous'], ['write', 'denyoom', 'asking']),
 } as const satisfies WriteRow;

@@ -21,6 +21,7 @@ const del = {
   name: 'del',
   summary: 'Deletes one or more keys.',
   since: '1.0.0',
+  level: 1,
   group: 'generic',
   complexity: 'O(N) where N is the number of keys that will be removed.',
   arity: -2,
@@ -35,6 +36,7 @@ const unlink = {
   name: 'unlink',
   summary: 'Deletes one or more keys; their memory is reclaimed in the background.',
   since: '4.0.0',
+  level: 1,
   ...traits('keyspace', ['write', 'fast']),
 } as const satisfies WriteRow;
 
@@ -48,6 +50,7 @@ const exists = {
   name: 'exists',
   summary: 'Determines whether one or more keys exist.',
   since: '1.0.0',
+  level: 1,
   group: 'generic',
   complexity: 'O(N) where N is the number of keys to check.',
   arity: -2,
@@ -62,6 +65,7 @@ const touch = {
   name: 'touch',
   summary: 'Returns the number of existing keys out of those specified.',
   since: '3.2.1',
+  level: 1,
 } as const satisfies ReadRow;
 
 /** A key named twice counts twice, as in Redis. */
@@ -81,6 +85,7 @@ const type = {
   name: 'type',
   summary: 'Determines the type of value stored at a key.',
   since: '1.0.0',
+  level: 1,
   group: 'generic',
   complexity: 'O(1)',
   arity: 2,
@@ -93,6 +98,7 @@ const rename = {
   name: 'rename',
   summary: 'Renames a key and overwrites the destination.',
   since: '1.0.0',
+  level: 1,
   group: 'generic',
   complexity: 'O(1)',
   arity: 3,
@@ -108,6 +114,7 @@ const renamenx = {
   name: 'renamenx',
   summary: "Renames a key only when the target key name doesn't exist.",
   since: '1.0.0',
+  level: 1,
   group: 'generic',
   complexity: 'O(1)',
   arity: 3,
@@ -134,6 +141,7 @@ const copy = {
   name: 'copy',
   summary: 'Copies the value of a key to a new key.',
   since: '6.2.0',
+  level: 1,
   group: 'generic',
   complexity:
     'O(N) worst case for collections, where N is the number of nested items. O(1) for string values.',
@@ -174,6 +182,7 @@ const dbsize = {
   name: 'dbsize',
   summary: 'Returns the number of keys in the table.',
   since: '1.0.0',
+  level: 1,
   group: 'server',
   complexity: 'O(1) for each slot of the table.',
   arity: 1,
@@ -187,6 +196,7 @@ const flushdb = {
   name: 'flushdb',
   summary: 'Removes all keys from the table.',
   since: '1.0.0',
+  level: 1,
   group: 'server',
   complexity: 'O(1) for each slot of the table; storage is reclaimed in the background.',
   arity: -1,

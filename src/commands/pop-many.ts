@@ -67,6 +67,7 @@ function rangeAtEnd(total: number, fromStart: boolean, count: number) {
 
 const SHARED = {
   since: '7.0.0',
+  level: 2,
   complexity:
     'O(N+M*log(K)) where N is the number of keys, M the number of elements popped, K the size of the collection.',
   arity: -4,

@@ -19,7 +19,7 @@ const LOOK = traits('pubsub', ['pubsub', 'loading', 'stale']);
 const SHARD_CHANNELS = keys(keysFrom(1, 'not_key'));
 
 /** A command that the client's node runs, or that is logged as a part of a transaction or script. */
-type SpeakRow = LocalRow & Pick<WriteRow, 'write'>;
+type SpeakRow = LocalRow & Pick<WriteRow, 'write' | 'level'>;
 
 function subscribeRow(name: string, kind: ChannelKind, since: string, what: string): LocalRow {
   return {
@@ -49,6 +49,7 @@ const publish = {
   name: 'publish',
   summary: 'Posts a message to a channel; answers how many clients got it.',
   since: '2.0.0',
+  level: 2,
   group: 'pubsub',
   complexity: 'O(N+M) where N is the number of subscribers of the channel and M that of patterns.',
   arity: 3,
@@ -64,6 +65,7 @@ const spublish = {
   name: 'spublish',
   summary: 'Posts a message to a sharded channel; answers how many clients got it.',
   since: '7.0.0',
+  level: 2,
   group: 'pubsub',
   complexity: 'O(N) where N is the number of subscribers of the channel.',
   arity: 3,

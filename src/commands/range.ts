@@ -40,6 +40,7 @@ const range = {
   name: 'talus.range',
   summary: 'Returns keys of a table by range and what they hold, in the order of their names.',
   since: '1.0.0',
+  level: 2,
   group: 'generic',
   complexity: 'O(log(N)+M) with M being the size of what is returned.',
   arity: -3,

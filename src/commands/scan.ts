@@ -32,6 +32,7 @@ const scan = {
   name: 'scan',
   summary: 'Iterates over the key names in the table.',
   since: '2.8.0',
+  level: 1,
   group: 'generic',
   complexity:
     'O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return back to 0.',
@@ -130,6 +131,7 @@ const keys = {
   name: 'keys',
   summary: 'Returns all key names that match a pattern.',
   since: '1.0.0',
+  level: 1,
   group: 'generic',
   complexity: 'O(N) with N being the number of keys in the table.',
   arity: 2,
@@ -150,6 +152,7 @@ const randomkey = {
   name: 'randomkey',
   summary: 'Returns a random key name from the table.',
   since: '1.0.0',
+  level: 2,
   group: 'generic',
   complexity: 'O(1) for each slot of the table.',
   arity: 1,

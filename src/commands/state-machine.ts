@@ -10,7 +10,8 @@
  *   InvariantError            let through: the process stops
  * `failed` says only that effects must go; it says nothing of whether the command may be sent again.
  *
- * Commands are checked again here although the gate has seen them: an entry may have been written by another version.
+ * Commands are checked again here although the gate has seen them: an entry may have been written by another version. A command that
+ * this version does not know stops the process.
  */
 import { InvariantError } from '../assert.js';
 import { error, integer, NULL_ARRAY, type Reply } from '../resp/reply.js';
@@ -25,7 +26,7 @@ import {
 } from '../slot/model/txn.js';
 import { scriptsAs } from './acl/as-user.js';
 import { type Args, CommandError } from './command.js';
-import { FOREIGN_KEYS, INTERNAL_ERROR } from './errors.js';
+import { FOREIGN_KEYS, INTERNAL_ERROR, quoted } from './errors.js';
 import { tellEvents } from './key-events.js';
 import type { ScriptEngine } from './scripts/script-engine.js';
 import { applyStep, readStep } from './steps.js';
@@ -121,6 +122,7 @@ function hasReason(view: View, argv: Args, keys: readonly Buffer[], waits: Waits
 
 function apply(txn: Txn, argv: Args, ctx: WriteContext, scripts: ScriptEngine): Outcome {
   const request = gate(argv);
+  if (request.row === undefined) throw unknownInLog(argv, ctx);
   if (request.kind === 'refused') return { reply: request.reply, failed: true };
   const { row } = request;
   if (!isWrite(row) && !isRead(row)) return { reply: error(INTERNAL_ERROR), failed: true };
@@ -135,6 +137,14 @@ function apply(txn: Txn, argv: Args, ctx: WriteContext, scripts: ScriptEngine): 
   } catch (thrown) {
     return { reply: failure(thrown), failed: true };
   }
+}
+
+/** Another replica may know the command and apply it, so skipping it would make this replica diverge. */
+function unknownInLog(argv: Args, { index }: WriteContext): InvariantError {
+  const advice = 'start this node with the version that the rest of the cluster runs';
+  return new InvariantError(
+    `log entry ${index} contains the unknown command '${quoted(argv[0]!)}': ${advice}`,
+  );
 }
 
 function keys(argv: Args): readonly Buffer[] {

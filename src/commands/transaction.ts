@@ -46,6 +46,7 @@ const watch = {
   name: 'watch',
   summary: 'Monitors changes to keys to determine the execution of a transaction.',
   since: '2.2.0',
+  level: 2,
   group: 'transactions',
   complexity: 'O(1) for every key.',
   arity: -2,

@@ -8,8 +8,11 @@
  */
 
 import { InvariantError } from '../assert.js';
+import { SCRIPT_LEVEL_CHECK_LEVEL } from '../cluster/features.js';
 import { type Args, CommandError } from '../commands/command.js';
+import { SYNTAX_ERROR } from '../commands/errors.js';
 import { tellEvents } from '../commands/key-events.js';
+import { requiredLevel } from '../commands/levels.js';
 import type { ScriptEngine, ScriptPlace } from '../commands/scripts/script-engine.js';
 import { findRow, gate, isRead, isWrite, mayReplicate, type Request, refusal } from '../commands/table.js';
 import { pushAll } from '../lists.js';
@@ -60,8 +63,9 @@ export class CommandCalls implements Surroundings {
 
   call(asked: Args): Reply {
     const request = gate(asked);
-    if (request.kind === 'refused') return request.row === undefined ? UNKNOWN : WRONG_ARITY;
     const { row } = request;
+    if (row === undefined || ('level' in row && this.isTooNew(row.level))) return UNKNOWN;
+    if (request.kind === 'refused') return WRONG_ARITY;
     if (row.flags.includes('noscript')) return NOT_ALLOWED;
     const denied = this.place.refuses?.(asked);
     if (denied !== undefined) return denied;
@@ -69,10 +73,20 @@ export class CommandCalls implements Surroundings {
     if (this.isReadOnly && isChange) return READ_ONLY;
     const refused = refusal(request) ?? refusedInScripts(row, asked);
     if (refused !== undefined) return refused;
+    if ('level' in row && this.isTooNew(requiredLevel(row, asked))) return error(SYNTAX_ERROR);
     const ended = scriptCalls.seenBy?.called(row, asked);
     const reply = this.run(request);
     ended?.(reply);
     return reply;
+  }
+
+  /**
+   * Whether some replicas may lack a feature of this level. The script then gets the error that those replicas return. Releases up to
+   * level 6 did not check this, so their entries may use any feature of that level.
+   */
+  private isTooNew(level: number): boolean {
+    const { place } = this;
+    return level >= SCRIPT_LEVEL_CHECK_LEVEL && place.kind !== 'read' && level > place.context.rules;
   }
 
   private run(request: Request): Reply {

@@ -89,9 +89,14 @@ test("the user's mistake is a reply, and leaves no effect", () => {
   assert.deepEqual(slot.contents(), before);
 });
 
-test('an entry from elsewhere with a command that is unknown here, malformed or local kills nobody', () => {
+test('an unknown command in the log stops the replica, because another replica may apply it', () => {
   const txn = new FakeSlot(NOW_MS).begin();
-  assert.match(applied(txn, 'future k'), /^-ERR unknown command 'future'.* failed$/);
+  for (const line of ['future k', 'xgroup future k'])
+    assert.throws(() => applied(txn, line), { name: 'InvariantError', message: /unknown command/ });
+});
+
+test('a malformed or local command in the log fails without an effect', () => {
+  const txn = new FakeSlot(NOW_MS).begin();
   assert.equal(applied(txn, 'set k'), "-ERR wrong number of arguments for 'set' command failed");
   assert.equal(applied(txn, 'set k v ex'), '-ERR syntax error failed');
   assert.equal(applied(txn, 'ping'), '-ERR internal error failed');

@@ -3,7 +3,7 @@ import { FILTERS_LEVEL } from '../../cluster/features.js';
 import type { ModuleKind } from '../../module-kinds.js';
 import type { View } from '../../slot/model/txn.js';
 import { isWord, parseInteger } from '../arguments.js';
-import { type Args, CommandError, type RowBase } from '../command.js';
+import { type Args, CommandError, type SlotRow } from '../command.js';
 import { WRONG_TYPE, wrongArity } from '../errors.js';
 import { scoreArgument } from '../sorted-sets/score.js';
 import { traits } from '../traits.js';
@@ -12,11 +12,11 @@ export const NOT_FOUND = 'ERR not found';
 
 /** What the rows of a family have in common. */
 export function commonOf(
-  group: RowBase['group'],
+  group: SlotRow['group'],
   since: string,
   flags: readonly string[],
-): Pick<RowBase, 'group' | 'since' | 'flags' | 'categories' | 'level'> {
-  return { group, since, ...traits(group, flags), level: () => FILTERS_LEVEL };
+): Pick<SlotRow, 'group' | 'since' | 'flags' | 'categories' | 'level'> {
+  return { group, since, ...traits(group, flags), level: FILTERS_LEVEL };
 }
 
 /** What stands at the key: `kind`, or nothing. */

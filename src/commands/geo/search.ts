@@ -104,6 +104,7 @@ function readRow(name: string, since: string, arity: number, summary: string, ki
   return {
     name,
     since,
+    level: 2,
     arity,
     summary,
     ...READ,
@@ -125,6 +126,7 @@ function writeRow(
   return {
     name,
     since,
+    level: 2,
     arity,
     summary,
     ...SHARED,

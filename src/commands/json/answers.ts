@@ -29,6 +29,7 @@ export function pathArgument(args: Args, at: number): Path {
 /** What the rows of reads have in common that take a key, and a path or none. */
 export const READS_PATH = {
   since: '1.0.0',
+  level: 6,
   group: 'json',
   arity: -2,
   ...traits('json', ['readonly']),

@@ -1,5 +1,4 @@
 /** The commands on JSON documents. */
-import { DOCUMENTS_LEVEL } from '../../cluster/features.js';
 import type { CommandRow } from '../command.js';
 import { jsonArrayRows } from './array-commands.js';
 import { documentRows } from './document-commands.js';
@@ -11,4 +10,4 @@ export const jsonRows: readonly CommandRow[] = [
   ...jsonReadRows,
   ...jsonArrayRows,
   ...jsonScalarRows,
-].map((row) => ({ ...row, level: () => DOCUMENTS_LEVEL }));
+];

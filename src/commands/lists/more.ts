@@ -25,6 +25,7 @@ const lmove = {
   summary:
     'Returns an element after popping it from one list and pushing it to another. Deletes the list if the last element was moved.',
   since: '6.2.0',
+  level: 2,
   arity: 5,
   ...MOVING,
   validate(args: Args) {
@@ -39,6 +40,7 @@ const rpoplpush = {
   summary:
     'Returns the last element of a list after removing and pushing it to another list. Deletes the list if the last element was popped.',
   since: '1.2.0',
+  level: 2,
   arity: 3,
   ...MOVING,
   write: (txn, args) => moveItem(txn, args[1]!, args[2]!, 'right', 'left'),
@@ -68,6 +70,7 @@ const lpos = {
   name: 'lpos',
   summary: 'Returns the index of matching elements in a list.',
   since: '6.0.6',
+  level: 2,
   group: 'list',
   complexity: 'O(N) where N is the number of elements looked at.',
   arity: -3,

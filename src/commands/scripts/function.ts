@@ -23,6 +23,7 @@ import { SCRIPT_FLAGS } from './script-engine.js';
 
 const CALL = {
   since: '7.0.0',
+  level: 2,
   group: 'scripting',
   complexity: 'Depends on the function that is executed.',
   arity: -3,
@@ -77,6 +78,7 @@ const load = {
   ...ADDS,
   name: 'function|load',
   summary: 'Creates a library.',
+  level: 2,
   complexity: 'O(1) (considering compilation time is redundant)',
   arity: -3,
   validate(args: Args) {
@@ -98,6 +100,7 @@ const remove = {
   ...CHANGES,
   name: 'function|delete',
   summary: 'Deletes a library and its functions.',
+  level: 2,
   complexity: 'O(1)',
   arity: 3,
   write(txn, args, _context, engine) {
@@ -113,6 +116,7 @@ const flush = {
   ...CHANGES,
   name: 'function|flush',
   summary: 'Deletes all libraries and functions.',
+  level: 2,
   complexity: 'O(N) where N is the number of functions deleted',
   arity: -2,
   validate(args: Args) {
@@ -139,6 +143,7 @@ const restore = {
   ...ADDS,
   name: 'function|restore',
   summary: 'Restores all functions from a payload.',
+  level: 2,
   complexity: 'O(N) where N is the number of functions on the payload',
   arity: -3,
   validate(args: Args) {
@@ -171,6 +176,7 @@ const dump = {
   ...TELLS,
   name: 'function|dump',
   summary: 'Dumps all libraries into a serialized binary payload.',
+  level: 2,
   complexity: 'O(N) where N is the number of functions',
   arity: 2,
   read: (view, _args, _context, engine) => bulk(payloadOf(librariesOf(view, engine))),
@@ -180,6 +186,7 @@ const list = {
   ...TELLS,
   name: 'function|list',
   summary: 'Returns information about all libraries.',
+  level: 2,
   complexity: 'O(N) where N is the number of functions',
   arity: -2,
   validate: (args: Args) => void listOptions(args),
@@ -232,6 +239,7 @@ const stats = {
   ...traits('scripting', ['noscript', 'allow_busy']),
   name: 'function|stats',
   summary: 'Returns information about a function during execution.',
+  level: 2,
   complexity: 'O(1)',
   arity: 2,
   read: (view, _args, _context, engine) => statsReply(view, engine),

@@ -33,6 +33,7 @@ const zadd = {
   summary:
     "Adds one or more members to a sorted set, or updates their scores. Creates the key if it doesn't exist.",
   since: '1.2.0',
+  level: 1,
   complexity: 'O(log(N)) for each item added, where N is the number of elements in the sorted set.',
   arity: -4,
   ...TRAITS,
@@ -126,6 +127,7 @@ const zincrby = {
   summary:
     "Increments the score of a member in a sorted set. Uses 0 as initial score if the member doesn't exist.",
   since: '1.2.0',
+  level: 1,
   complexity: 'O(log(N)) where N is the number of elements in the sorted set.',
   arity: 4,
   ...TRAITS,

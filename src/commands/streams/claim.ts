@@ -106,6 +106,7 @@ const xclaim = {
   summary:
     'Changes, or acquires, ownership of a message in a consumer group, as if the message was delivered a consumer group member.',
   since: '5.0.0',
+  level: 2,
   group: 'stream',
   complexity:
     'O(M*log(N)) with N being the number of messages in the PEL of the consumer group, M of those claimed.',
@@ -178,6 +179,7 @@ const xautoclaim = {
   summary:
     'Changes, or acquires, ownership of messages in a consumer group, as if the messages were delivered to as consumer group member.',
   since: '6.2.0',
+  level: 2,
   group: 'stream',
   complexity: 'O(log(N)) if COUNT is small.',
   arity: -6,

@@ -99,6 +99,7 @@ function isOwed({ lastId, pending }: GroupEdits, id: StreamId): boolean {
 
 const SHARED = {
   since: '8.2.0',
+  level: 2,
   group: 'stream',
   complexity: 'O(log(N)) for each entry and each group of the stream.',
   ...traits('stream', ['write', 'fast']),

@@ -35,6 +35,7 @@ import { allEntries, entryReply, streamAt } from './rows.js';
 const SHARED = {
   group: 'stream',
   since: '5.0.0',
+  level: 2,
   ...traits('stream', ['readonly']),
   keys: keys(keyAt(2, 'RO', 'access')),
 } as const;

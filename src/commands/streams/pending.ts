@@ -23,6 +23,7 @@ const xpending = {
   name: 'xpending',
   summary: "Returns the information and entries from a stream consumer group's pending entries list.",
   since: '5.0.0',
+  level: 2,
   group: 'stream',
   complexity: 'O(log(N)) for each consumer, or O(log(N)+M) with M being the number of entries looked at.',
   arity: -3,

@@ -36,6 +36,7 @@ const xreadgroup = {
   name: 'xreadgroup',
   summary: 'Returns new or historical messages from a stream for a consumer in a group.',
   since: '5.0.0',
+  level: 2,
   group: 'stream',
   complexity: 'O(M*log(N)) for each stream, with M being the number of elements returned.',
   arity: -7,

@@ -17,6 +17,7 @@ const xread = {
   name: 'xread',
   summary: 'Returns messages from multiple streams with IDs greater than the ones requested.',
   since: '5.0.0',
+  level: 2,
   group: 'stream',
   complexity: 'O(log(N)+M) for each stream, with M being the number of elements returned.',
   arity: -4,

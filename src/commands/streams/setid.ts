@@ -40,6 +40,7 @@ const xsetid = {
   name: 'xsetid',
   summary: 'Sets the last ID and the counters of a stream: for tools that copy streams.',
   since: '5.0.0',
+  level: 2,
   group: 'stream',
   complexity: 'O(log(N))',
   arity: -3,

@@ -14,6 +14,7 @@ const pfdebug = {
   name: 'pfdebug',
   summary: 'Internal commands for debugging HyperLogLog values.',
   since: '2.8.9',
+  level: 2,
   group: 'hyperloglog',
   complexity: 'N/A',
   arity: 3,

@@ -128,6 +128,7 @@ const increx = {
   summary:
     "Increments the number at a key within bounds, and sets its expiration. Uses 0 as initial value if the key doesn't exist.",
   since: '8.8.0',
+  level: 2,
   group: 'string',
   complexity: 'O(1)',
   arity: -2,

@@ -19,6 +19,7 @@ const lcs = {
   name: 'lcs',
   summary: 'Finds the longest common substring.',
   since: '7.0.0',
+  level: 2,
   group: 'string',
   complexity: 'O(N*M) where N and M are the lengths of the strings.',
   arity: -3,

@@ -31,6 +31,7 @@ const delifeq = {
   name: 'delifeq',
   summary: 'Deletes a key if its string value equals the given one.',
   since: '9.0.0',
+  level: 2,
   complexity: 'O(N) where N is the length of the value.',
   arity: 3,
   ...DELETING,
@@ -42,6 +43,7 @@ const delex = {
   summary:
     'Deletes a key, optionally only if its string value, or the digest of it, equals the given one or does not.',
   since: '8.4.0',
+  level: 2,
   complexity: 'O(1) without a condition, else O(N) where N is the length of the value.',
   arity: -2,
   ...DELETING,
@@ -63,6 +65,7 @@ const digest = {
   name: 'digest',
   summary: 'Returns the XXH3 digest of a string value.',
   since: '8.4.0',
+  level: 2,
   group: 'string',
   complexity: 'O(N) where N is the length of the value.',
   arity: 2,
@@ -79,6 +82,7 @@ const msetex = {
   summary:
     'Atomically sets the string values of several keys with one expiration, optionally only if all or none exist.',
   since: '8.4.0',
+  level: 2,
   group: 'string',
   complexity: 'O(N) where N is the number of keys to set.',
   arity: -4,

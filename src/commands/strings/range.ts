@@ -19,6 +19,7 @@ const append = {
   name: 'append',
   summary: "Appends a string to the value of a key. Creates the key if it doesn't exist.",
   since: '2.0.0',
+  level: 1,
   group: 'string',
   complexity: 'O(N) where N is the length of the appended string.',
   arity: 3,
@@ -38,6 +39,7 @@ const getrange = {
   name: 'getrange',
   summary: 'Returns a substring of the string stored at a key.',
   since: '2.4.0',
+  level: 1,
   group: 'string',
   complexity: RANGE_COMPLEXITY,
   arity: 4,
@@ -52,6 +54,7 @@ const substr = {
   name: 'substr',
   summary: 'Returns a substring from a string value.',
   since: '1.0.0',
+  level: 1,
 } as const satisfies ReadRow;
 
 function checkRange(args: Args): void {
@@ -83,6 +86,7 @@ const setrange = {
   summary:
     "Overwrites a part of a string value with another by an offset. Creates the key if it doesn't exist.",
   since: '2.2.0',
+  level: 1,
   group: 'string',
   complexity: 'O(N) where N is the length of what is written, zeros before it included.',
   arity: 4,

@@ -30,7 +30,6 @@ import {
   SEEN_KEY,
   TAKE_KEY,
 } from '../key-specs.js';
-import { levelOfOption } from '../levels.js';
 import { traits } from '../traits.js';
 import { bytesAt, checkValueLength, stringAt, textAt } from './value.js';
 
@@ -43,6 +42,7 @@ const get = {
   name: 'get',
   summary: 'Returns the string value of a key.',
   since: '1.0.0',
+  level: 1,
   group: 'string',
   complexity: 'O(1)',
   arity: 2,
@@ -55,11 +55,12 @@ const set = {
   name: 'set',
   summary: "Sets the string value of a key, ignoring its type. The key is created if it doesn't exist.",
   since: '1.0.0',
+  level: 1,
   group: 'string',
   complexity: 'O(1)',
   arity: -3,
   ...WRITE,
-  level: (args: Args) => levelOfOption(setOptions(args).comparison !== undefined),
+  optionsLevel: (args: Args) => (setOptions(args).comparison === undefined ? 1 : 2),
   keys: keyByOption(1, (args) => (args.slice(3).some((word) => isWord(word, 'get')) ? CHANGE : REPLACE)),
   validate(args: Args) {
     const { expiry } = setOptions(args);
@@ -103,6 +104,7 @@ const setnx = {
   name: 'setnx',
   summary: "Set the string value of a key only when the key doesn't exist.",
   since: '1.0.0',
+  level: 1,
   group: 'string',
   complexity: 'O(1)',
   arity: 3,
@@ -120,6 +122,7 @@ const setex = {
   name: 'setex',
   summary: "Sets the string value and expiration time of a key. Creates the key if it doesn't exist.",
   since: '2.0.0',
+  level: 1,
   group: 'string',
   complexity: 'O(1)',
   arity: 4,
@@ -133,6 +136,7 @@ const psetex = {
   summary:
     "Sets both string value and expiration time in milliseconds of a key. The key is created if it doesn't exist.",
   since: '2.6.0',
+  level: 1,
   group: 'string',
   complexity: 'O(1)',
   arity: 4,
@@ -159,6 +163,7 @@ const getset = {
   name: 'getset',
   summary: 'Returns the previous string value of a key after setting it to a new value.',
   since: '1.0.0',
+  level: 1,
   group: 'string',
   complexity: 'O(1)',
   arity: 3,
@@ -176,6 +181,7 @@ const getdel = {
   name: 'getdel',
   summary: 'Returns the string value of a key after deleting the key.',
   since: '6.2.0',
+  level: 1,
   group: 'string',
   complexity: 'O(1)',
   arity: 2,
@@ -192,6 +198,7 @@ const getex = {
   name: 'getex',
   summary: 'Returns the string value of a key after setting its expiration time.',
   since: '6.2.0',
+  level: 1,
   group: 'string',
   complexity: 'O(1)',
   arity: -2,
@@ -219,6 +226,7 @@ const strlen = {
   name: 'strlen',
   summary: 'Returns the length of a string value.',
   since: '2.2.0',
+  level: 1,
   group: 'string',
   complexity: 'O(1)',
   arity: 2,

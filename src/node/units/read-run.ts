@@ -58,7 +58,8 @@ export class ReadRun {
   async run(): Promise<ReadOutcome> {
     const { env, machine, home, isFollowed, internal, unit, locks } = this.parts;
     const nowMs = this.parts.nowMs();
-    const host = { env, machine, home, isFollowed, internal, nowMs, seed: env.random.u32() };
+    const { featureLevel } = this.parts.topology;
+    const host = { env, machine, home, isFollowed, internal, featureLevel, nowMs, seed: env.random.u32() };
     try {
       await this.seeAllDeclared(locks);
       const whole = wholeSlots(undefined, this.parts, async (groupId, step) => {

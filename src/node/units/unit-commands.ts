@@ -4,7 +4,6 @@
  * When a command misses data, that is loaded and only this command runs again, so the cost stays linear in the number of commands. The run yields
  * to the event loop between commands, so that other clients are served during a large unit.
  */
-import { FEATURE_LEVEL } from '../../cluster/features.js';
 import { type Env, isTurnSpent, nextTurn } from '../../env.js';
 import { grouped } from '../../grouped.js';
 import { seededRandom } from '../../random.js';
@@ -25,6 +24,8 @@ export interface CommandsHost {
   readonly nowMs: number;
   /** Seeds the unit's random numbers. Each run must draw the same ones, or it could need other keys each time. */
   readonly seed: number;
+  /** The cluster's feature level. Every replica must be able to read what the commands write. */
+  readonly featureLevel: number;
   /** Whether keyspace events must be recorded. */
   readonly isFollowed: boolean;
   /** Reads an internal record of the home slot, such as a script. */
@@ -86,10 +87,10 @@ export class UnitCommands {
     { tableId, argv, user }: TableCommand,
     at: number,
   ): { readonly ran: TableFault | ReturnType<StateMachine<Reply>['apply']>; readonly back: () => void } {
-    const { machine, nowMs, seed } = this.host;
+    const { machine, nowMs, seed, featureLevel } = this.host;
     const txn: UnitTxn = this.txns.of(tableId);
     const back = this.txns.savepoint();
-    const context = { nowMs, index: 0, rules: FEATURE_LEVEL, random: seededRandom(seed, at), user };
+    const context = { nowMs, index: 0, rules: featureLevel, random: seededRandom(seed, at), user };
     try {
       return { ran: txn.within(() => machine.apply(txn, argv, context)), back };
     } catch (thrown) {

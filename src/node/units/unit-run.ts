@@ -140,6 +140,7 @@ export class UnitRun {
       home,
       isFollowed,
       internal,
+      featureLevel: parts.topology.featureLevel,
       ...this.moment,
     });
     try {
