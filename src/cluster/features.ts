@@ -38,6 +38,8 @@ export const TABLE_CHANGES_LEVEL = 6;
 export const MANAGER_LEVEL = 6;
 /** Nodes below it don't say for which keys a WATCH or a transaction is meant, so a slot can't tell whether these were routed right. */
 export const SENT_BACK_LEVEL = 6;
+/** From this level on, every slot's range is in its log, and replicas check each entry against it. */
+export const RANGE_CHECK_LEVEL = 7;
 /** From this level on, a script may only call commands that the level of its log entry includes. */
 export const SCRIPT_LEVEL_CHECK_LEVEL = 7;
 /** Nodes below it don't accept the mark of a traced request. */

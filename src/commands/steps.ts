@@ -15,6 +15,7 @@ import {
   encodeMergeTarget,
   encodeNewSlot,
   encodeNumber,
+  INITIAL_INTERVAL,
   INTERVAL,
   LIVES,
   MERGE_SOURCE,
@@ -78,6 +79,8 @@ export function applyStep(txn: Txn, step: Step): Reply {
       // A copy has pages of its own.
       for (const key of step.keys) txn.copy(key, key);
       return OK;
+    case 'initialRange':
+      return remember(txn, { [INITIAL_INTERVAL]: encodeInterval(step.interval) });
     // What follows from these is the slot's own business, once it has applied them (slot/reshaping.ts).
     case 'split':
       return remember(txn, {

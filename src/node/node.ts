@@ -6,7 +6,7 @@
  * saved too: a node that has an identity serves without PM.
  */
 import { invariant } from '../assert.js';
-import type { PlacementClient, TableInfo, Topology } from '../cluster/topology.js';
+import type { PlacementClient, Topology } from '../cluster/topology.js';
 import type { Connection, RequestHandler } from '../resp/connection.js';
 import type { Reply } from '../resp/reply.js';
 import { createCodec } from '../rpc/codec.js';
@@ -14,6 +14,7 @@ import type { Lane, NodeId, PeerTransport } from '../rpc/transport.js';
 import { stateMachine } from '../scripting/machine.js';
 import { Checkpointer } from '../slot/checkpoint/checkpoint.js';
 import { appliedIn, finishInstalls, lastMarkedState, type StoredState } from '../slot/checkpoint/states.js';
+import type { Interval } from '../slot/model/position.js';
 import { Pump } from '../slot/pump.js';
 import { SharedPool } from '../slot/state/shared-pool.js';
 import type { Binlog } from '../storage/binlog/binlog.js';
@@ -50,8 +51,8 @@ import { Units } from './units/units.js';
 import { IDENTITY_FILE, type Identity, identityRow, TOPOLOGY_FILE } from './world/data-folder.js';
 import { fileKeeper, readJson, registrationKey, writeJson } from './world/json-files.js';
 import { nodesOf, peersOf } from './world/members.js';
-import { viewAfterMove } from './world/moved-keys.js';
 import type { NodeSlot } from './world/node-slot.js';
+import { RoutingTopology } from './world/routing-topology.js';
 import type { NodeSettings } from './world/settings.js';
 import { TopologyView } from './world/topology.js';
 import { TopologyFile } from './world/topology-file.js';
@@ -87,7 +88,7 @@ export class Node implements SessionHost {
   readonly incarnation: string;
   readonly scripts = new SharedScripts(() => new SessionQueue(this.router, `${this.incarnation}:scripts`));
   private identity: Identity | undefined;
-  private topologyView = TopologyView.empty;
+  private readonly routing = new RoutingTopology();
   private adopting: Promise<void> = Promise.resolve();
   /** The newest topology received. It is adopted once the previous one is on disk. */
   private newestTopology = TopologyView.empty.topology;
@@ -251,8 +252,17 @@ export class Node implements SessionHost {
     return this.identity?.clusterId ?? '';
   }
 
+  /** The topology by which requests are routed. It may include splits and merges that PM has not published yet. */
   topology(): TopologyView {
-    return this.topologyView;
+    return this.routing.view;
+  }
+
+  publishedTopology(): TopologyView {
+    return this.routing.published;
+  }
+
+  private get topologyView(): TopologyView {
+    return this.routing.published;
   }
 
   isReachable(nodeId: number): boolean {
@@ -316,7 +326,7 @@ export class Node implements SessionHost {
   ): Promise<void> {
     this.identity = await readJson<Identity>(this.world.files, IDENTITY_FILE);
     const topology = await this.topologyFile.read();
-    if (topology !== undefined) this.topologyView = new TopologyView(topology);
+    if (topology !== undefined) this.routing.adopt(new TopologyView(topology));
     for (const replica of recovered.values())
       await this.replicas.reopen(replica, stored.get(replica.replicaId));
     await this.replicas.settleDamage(this.topologyView, this.nodeId);
@@ -398,16 +408,15 @@ export class Node implements SessionHost {
     invariant(topology.epoch > epoch, 'two topologies were adopted at once', { epoch, next: topology.epoch });
     const view = new TopologyView(topology, this.topologyView);
     this.leaders.membersChanged(view.changedGroupIds, (id) => this.replicas.leadership(id));
-    this.topologyView = view;
+    this.routing.adopt(view);
     this.databases.topologyChanged();
     this.users.topologyChanged();
     this.reporter.epochChanged();
     await this.follow();
   }
 
-  /** Called when a slot reports that its keys have moved, maybe before PM does: from now on they are looked for in their new slot. */
-  keysMoved(groupId: number, asked: TableInfo): void {
-    this.topologyView = viewAfterMove(this.topologyView, groupId, asked);
+  rangeReported(groupId: number, range: Interval, epoch: number): void {
+    this.routing.rangeReported(groupId, range, epoch);
   }
 
   private async follow(): Promise<void> {
@@ -465,6 +474,7 @@ export class Node implements SessionHost {
   /** Nodes that have a replica of the group, or will have one soon. */
   members(groupId: number): readonly number[] {
     const configuration = this.replicas.get(groupId)?.status.configuration;
-    return nodesOf(this.topologyView.place(groupId)?.group, configuration);
+    const place = this.topologyView.place(groupId) ?? this.topology().place(groupId);
+    return nodesOf(place?.group, configuration);
   }
 }

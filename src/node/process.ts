@@ -235,7 +235,7 @@ class NodeProcess {
       ...{ env, security, slot: node.manager, clientCertificate },
       registrationKey: await registrationKey(disk.files, env.random),
       clusterId: () => node.clusterId,
-      topology: () => node.topology().topology,
+      topology: () => node.publishedTopology().topology,
       isReachable: (nodeId) => nodeId === node.nodeId || node.isReachable(nodeId),
     };
   }
@@ -311,7 +311,7 @@ class NodeProcess {
     });
     this.transport = transport;
     // Peers connect while the node is still being opened, so `this.node` may be unset.
-    const topology = (): Topology | undefined => (this.node as Node | undefined)?.topology().known;
+    const topology = (): Topology | undefined => (this.node as Node | undefined)?.publishedTopology().known;
     const slots = ledSlotsOf(() => this.node as Node | undefined);
     const followPm = (address: string, epoch: number): void => this.placement?.follow(address, epoch);
     const beginManager = config.manager

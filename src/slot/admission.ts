@@ -16,19 +16,18 @@ import { NOBODY } from '../raft/message.js';
 import { type BlockedChannels, BlockedClients, type BlockedHost } from './blocked/clients.js';
 import { type Group, keysNamedBy, namesNoKey } from './model/group.js';
 import { nameOf } from './model/keys.js';
-import type { StateMachine, WaitingRules } from './model/machine.js';
-import { hasKey, type Interval, isSame } from './model/position.js';
-import { bindsUnit, isOfWholeSlot, keysOfStep } from './model/steps.js';
+import type { WaitingRules } from './model/machine.js';
+import { hasKey, type Interval } from './model/position.js';
 import { NeedsLog, type View } from './model/txn.js';
 import { areUntouched, diesAtMs } from './requests/guard.js';
 import { LockQueue, type LockQueueListener } from './requests/lock-queue.js';
+import { ownsRequest } from './requests/range-check.js';
 import { Reads } from './requests/reads.js';
 import type { RefusalReason, SlotRequest } from './requests/request.js';
 import { Requests, type RequestsListener } from './requests/requests.js';
 import { SentBack } from './requests/sent-back.js';
 import type { ServedSlot } from './requests/served-slot.js';
 import { type Lane, type Taken, TakenRead, TakenWrite } from './requests/taken.js';
-import type { OwnKeys } from './state/own-keys.js';
 import { RangeCache } from './state/ranges.js';
 import { ReadView } from './state/view.js';
 import { Trials } from './trials.js';
@@ -148,6 +147,13 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
     this.requests.refuseOpen(why);
   }
 
+  /** Called after a split or merge. Open requests are routed again, and so are blocked clients whose keys have left. */
+  rangeChanged(): void {
+    this.refuseOpen('moved');
+    const { range } = this.slot.state;
+    this.blocked?.keepOnly((key) => hasKey(range, key));
+  }
+
   /** Answers a read at once. undefined if it must wait: then nothing has happened, and the caller has to `execute` it. */
   readNow(
     session: string,
@@ -194,7 +200,7 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
   /** Whether the request must be routed again: its keys have left, or it must stay behind a request whose keys have. */
   private hasMoved(request: SlotRequest<R>): boolean {
     const { state, machine, reshaping } = this.slot;
-    if (isHere(state.own, machine, request)) return this.sentBack.follows(state.own, request);
+    if (ownsRequest(state.own, machine, request)) return this.sentBack.follows(state.own, request);
     if (reshaping.holdsMisdirected()) return false;
     this.sentBack.add(request.session);
     return true;
@@ -234,7 +240,7 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
     const isOtherTerm = expectedTerm !== 0 && expectedTerm !== slot.raft.term;
     if (slot.isClosed || !slot.isLeader || isOtherTerm || this.requests.lanes.hasOf(session)) return false;
     const routed = { session, group, meant };
-    if (!isHere(slot.state.own, slot.machine, routed) || this.sentBack.follows(slot.state.own, routed))
+    if (!ownsRequest(slot.state.own, slot.machine, routed) || this.sentBack.follows(slot.state.own, routed))
       return false;
     const isFree = this.mayMeetLocks(group) ? this.lockQueue.isFree(session, group) : slot.isLeaderUpToDate;
     if (!isFree) return false;
@@ -270,27 +276,4 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
     const names = keysNamedBy(group, machine).map(nameOf);
     state.watches.readers.remember(reader, names, TRACKED_KEYS_MAX / shared.slotCount);
   }
-}
-
-/** Whether a slot owns the keys of a request. A slot's keys change only in a split or a merge. */
-export function isHere(
-  { initialInterval, mergeTarget, interval }: OwnKeys,
-  machine: Pick<StateMachine<unknown>, 'keys'>,
-  { group, meant }: Pick<SlotRequest<unknown>, 'group' | 'meant'>,
-): boolean {
-  const isEmptied = mergeTarget?.hasAll === true;
-  if (interval === undefined && meant === undefined && !isEmptied) return true;
-  const all = interval ?? initialInterval;
-  const isOwn = (key: Buffer): boolean => !isEmptied && (all === undefined || hasKey(all, key));
-  const isWhole = !isEmptied && isSame(meant, all);
-  if (group.kind === 'step') {
-    const { step } = group;
-    // A slot that was merged into another is about to be removed, and a unit's lock or commit would be lost with it.
-    if (isEmptied && bindsUnit(step)) return false;
-    return isOfWholeSlot(step) ? isWhole : keysOfStep(step).every(isOwn);
-  }
-  return group.commands.every((argv) => {
-    const keys = machine.keys(argv);
-    return keys.length > 0 ? keys.every(isOwn) : isWhole;
-  });
 }

@@ -37,12 +37,17 @@ export class Reshaping<R> {
   hasMisdirected = false;
   /** An upper bound for the index of the last entry that was proposed here. */
   private proposedIndex = 0;
+  /**
+   * True from the proposal of a step until it is applied or this replica stops leading. Writes wait meanwhile, even if the attempt has been
+   * abandoned: they were checked against the old range, and would be logged behind the step that changes it.
+   */
+  hasPendingStep = false;
 
   constructor(private readonly slot: ReshapedSlot<R>) {}
 
   /** True while new writes wait, and go into no entry. */
   get isHeld(): boolean {
-    return this.isWaiting || this.hasMisdirected || this.slot.state.own.isLeaving;
+    return this.isWaiting || this.hasPendingStep || this.holdsReads;
   }
 
   /** True while a read would miss keys that are leaving or have not arrived. It waits for the change, and is then routed again. */
@@ -120,13 +125,18 @@ export class Reshaping<R> {
   propose(step: Step): boolean {
     const isProposed = this.slot.serving.proposals.proposeOwn(step);
     this.proposedIndex = this.slot.raft.status.lastIndex;
+    this.hasPendingStep ||= isProposed;
     this.slot.wake();
     return isProposed;
   }
 
   /** Called in each turn, after entries were applied. */
   turn(): void {
-    const { applier, serving, state } = this.slot;
+    const { applier, raft, serving, state } = this.slot;
+    if (this.hasPendingStep && (raft.kind !== 'leader' || this.knowsItsLog)) {
+      this.hasPendingStep = false;
+      this.slot.wakeToPropose();
+    }
     if (state.own.isChanging && !applier.hasUncommitted && !this.isAsked) {
       this.isAsked = true;
       this.slot.report({ kind: 'handoverDue' });
@@ -144,6 +154,7 @@ export class Reshaping<R> {
     this.slot.state.replace(stored.stateId, stored.meta.keys, resident);
     this.slot.stored = stored;
     this.slot.serving.moved();
+    this.slot.wakeToPropose();
     this.slot.wake();
   }
 }

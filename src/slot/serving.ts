@@ -138,7 +138,7 @@ export class Serving<R> implements ApplyListener<R> {
 
   /** Called when a split or a merge has changed which keys the slot owns. */
   moved(): void {
-    this.admission.refuseOpen('moved');
+    this.admission.rangeChanged();
   }
 
   follow(): void {

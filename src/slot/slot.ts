@@ -372,8 +372,10 @@ export class Slot<R>
   /** False while no split or merge is under way, as is usual. */
   private get mayBeReshaping(): boolean {
     const { newSlot, mergeSource, mergeTarget } = this.state.own;
-    const { isWaiting, hasMisdirected } = this.reshaping;
-    return isWaiting || hasMisdirected || (newSlot ?? mergeSource ?? mergeTarget) !== undefined;
+    const { isWaiting, hasMisdirected, hasPendingStep } = this.reshaping;
+    return (
+      isWaiting || hasMisdirected || hasPendingStep || (newSlot ?? mergeSource ?? mergeTarget) !== undefined
+    );
   }
 
   private now(): number {

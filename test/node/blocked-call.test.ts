@@ -27,6 +27,7 @@ class World {
     timeoutMs = Number.POSITIVE_INFINITY,
     runOverSlots?: () => Promise<RouteOutcome>,
   ): BlockedCall {
+    let routes = 0;
     const call = new BlockedCall(
       {
         env: this.env,
@@ -34,11 +35,15 @@ class World {
         queue: { name: 's', execute: (groupId, request) => this.take(groupId, request) },
         leave: (node, groupId, _session, part) => void this.log.push(`leave ${node} ${groupId} ${part}`),
         refusal: () => this.refusal,
-        // The sister has the next number.
-        partsNow: (groupId) => [{ groupId: groupId + 1, argv: [Buffer.from('blpop')] }],
+        // After each split the keys are in the group with the next number.
+        route: () => {
+          const offset = routes++;
+          const argv = [Buffer.from('blpop')];
+          return { parts: groupIds.map((groupId) => ({ groupId: groupId + offset, argv })), runOverSlots };
+        },
+        rerouteMsMax: 1000,
       },
-      { tableId: 0, kind: 'write', timeoutMs, runOverSlots },
-      groupIds.map((groupId) => ({ groupId, argv: [Buffer.from('blpop')] })),
+      { tableId: 0, kind: 'write', timeoutMs },
       (reply) => void this.log.push(`told ${described(reply)}`),
     );
     call.begin();

@@ -71,6 +71,7 @@ export class Fleet {
         this.onLocal?.(call);
       },
       leadership: () => this.ownView,
+      rangeOf: () => undefined,
       removalProof: () => this.ownVerdict,
       askAcks: (_groupId: number, question: AckQuestion) => this.onAcks(question),
       leave: () => {},
@@ -92,11 +93,12 @@ export class Fleet {
         nodeId: SELF,
         topology: () => ({
           layout: this.layout,
-          isGone: () => false,
+          epoch: 1,
           meantBy: () => undefined,
           tableById: (tableId) => this.tableById(tableId),
         }),
-        keysMoved: () => {},
+        publishedTopology: () => ({ isGone: () => false }),
+        rangeReported: () => {},
       },
       slots,
       this.forwarder,

@@ -38,6 +38,7 @@ function serving(bytesMax = Number.POSITIVE_INFINITY): Served {
     execute: (_groupId: number, request: SlotRequest<Reply>, expectedTerm: number): void =>
       void requests.push({ request, expectedTerm }),
     leadership: () => ({ nodeId: 9, term: 4 }),
+    rangeOf: () => undefined,
     removalProof: (groupId: number, memberId: number) => ({
       verdict: groupId === 7 && memberId === 4294967298 ? ('removed' as const) : ('unknown' as const),
       term: 4,

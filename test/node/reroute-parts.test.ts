@@ -13,7 +13,7 @@ const tableOf = (slots: number): TableInfo => table(0, 'default', slots);
 /** The slots of `now` that get the part which was meant for slot 0 of `before`; undefined if the part is refused. */
 function slotsAfter(name: string, before: TableInfo, now: TableInfo): readonly number[] | undefined {
   const { row, argv } = gate([Buffer.from(name)]) as Request;
-  const node = { keysMoved: () => {}, topology: () => ({ tableById: () => now }) };
+  const node = { topology: () => ({ tableById: () => now }) };
   const command = { table: before, slot: 0, row, argv } as RoutedCommand;
   const { plan } = planAgain({ node } as unknown as Router, command, false)!;
   return plan !== 'unit' && plan.kind === 'parts' ? plan.parts.map(({ slot }) => slot) : undefined;

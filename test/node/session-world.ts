@@ -118,7 +118,6 @@ export class SessionWorld {
       incarnation: 'life',
       topology: () => this.topology,
       members: () => [1, 2, 3],
-      keysMoved: () => {},
       isReachable: () => true,
       wallMs: () => 0,
       monotonicMs: () => fleet.env.monotonicMs(),

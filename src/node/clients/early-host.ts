@@ -6,7 +6,7 @@
  * known from the topology that the node kept when it last ran.
  */
 
-import type { TableInfo, Topology } from '../../cluster/topology.js';
+import type { Topology } from '../../cluster/topology.js';
 import { CommandError } from '../../commands/command.js';
 import type { Env } from '../../env.js';
 import type { Channels } from '../channels/channels.js';
@@ -77,10 +77,6 @@ export class EarlyHost implements SessionHost {
 
   topology(): TopologyView {
     return this.node?.topology() ?? this.kept;
-  }
-
-  keysMoved(groupId: number, asked: TableInfo): void {
-    this.opened.keysMoved(groupId, asked);
   }
 
   members(groupId: number): readonly number[] {

@@ -1,6 +1,5 @@
 /** What a client's session needs of its node. The node implements it, and so does EarlyHost while the data is being opened. */
 
-import type { TableInfo } from '../../cluster/topology.js';
 import type { NodeView } from '../../commands/server/session.js';
 import type { Channels } from '../channels/channels.js';
 import type { CommandCosts } from '../measures/command-costs.js';
@@ -34,8 +33,6 @@ export interface SessionHost {
   /** True while the node's data is being opened: only commands that need none run. */
   readonly isLoading?: boolean;
   topology(): TopologyView;
-  /** Reports that a group refused a request because its keys have moved. `asked`: the table as it was known when the request was routed. */
-  keysMoved(groupId: number, asked: TableInfo): void;
   members(groupId: number): readonly number[];
   isReachable(nodeId: number): boolean;
   wallMs(): number;

@@ -21,7 +21,6 @@ import { type ScriptUserOf, sendUnit, type UnitCommand, type UnitHost } from '..
 import type { SessionQueue } from '../routing/session-queue.js';
 import type { Watched } from '../routing/unit.js';
 import { mayWrite } from './pause.js';
-import type { SessionHost } from './session-host.js';
 
 const QUEUED = simple('QUEUED');
 const ABORTED = error('EXECABORT Transaction discarded because of previous errors.');
@@ -207,11 +206,9 @@ function isSpread({ groupIds, watched }: Pick<Queued, 'groupIds' | 'watched'>): 
   return groupIds.has(SEVERAL) || new Set([...groupIds, ...watched.map(({ groupId }) => groupId)]).size > 1;
 }
 
-type TransactionHost = UnitHost & Pick<SessionHost, 'keysMoved'>;
-
 /** Runs all commands on keys atomically, then the local ones. The replies are in the order of the commands. */
 export async function runQueued(
-  host: TransactionHost,
+  host: UnitHost,
   queued: Queued,
   queue: SessionQueue,
   runLocal: (row: LocalRow, argv: Args) => Reply | Promise<Reply>,
@@ -243,7 +240,7 @@ export async function runQueued(
 
 /** Sends the transaction to its one slot. If a split or merge has changed that slot, it runs as a unit. */
 function routeQueued(
-  host: TransactionHost,
+  host: UnitHost,
   { groupIds, watched }: Queued,
   onKeys: readonly UnitCommand[],
   queue: SessionQueue,
@@ -262,9 +259,6 @@ function routeQueued(
   const [asked] = onKeys;
   // Use the table as it was when the first command was queued: with a newer layout, a FLUSHDB or DBSIZE could miss the keys that a split took.
   const meant = asked && meantByGroup(asked.table, groupId!);
-  const asUnit = (): Promise<RouteOutcome> => {
-    if (asked) host.keysMoved(groupId!, asked.table);
-    return sendUnit(host, queue.pastHold, onKeys, scriptUser, watched);
-  };
+  const asUnit = (): Promise<RouteOutcome> => sendUnit(host, queue.pastHold, onKeys, scriptUser, watched);
   return new Promise((done) => queue.execute(groupId!, { kind, here: false, group, meant, asUnit, done }));
 }

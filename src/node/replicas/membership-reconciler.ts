@@ -23,7 +23,7 @@ export interface MembershipReconcilerParts {
     readonly settings: NodeSettings;
     readonly engine: Engine;
     readonly checkpointer: Checkpointer;
-    topology(): TopologyView;
+    publishedTopology(): TopologyView;
     members(groupId: number): readonly number[];
   };
   readonly replicas: Replicas;
@@ -40,7 +40,8 @@ export class MembershipReconciler {
   private readonly slotChanges: SlotChanges;
 
   constructor({ env, node, replicas, leaders, forwarder, reporter }: MembershipReconcilerParts) {
-    const desired = (groupId: number): readonly MemberId[] | undefined => node.topology().desired(groupId);
+    const desired = (groupId: number): readonly MemberId[] | undefined =>
+      node.publishedTopology().desired(groupId);
     const aliveMs = node.settings.slot.raft.electionTimeoutMs;
     const settled = (): void => reporter.soon();
     this.memberships = new Memberships({
@@ -54,10 +55,10 @@ export class MembershipReconciler {
     this.removals = new Removals({ env, node, replicas, desired, leaders, forwarder });
     this.slotChanges = new SlotChanges({
       ...{ env, replicas, engine: node.engine, checkpointer: node.checkpointer },
-      topology: () => node.topology(),
+      topology: () => node.publishedTopology(),
       aliveMs,
     });
-    this.survivors = new Survivors({ env, replicas, topology: () => node.topology() });
+    this.survivors = new Survivors({ env, replicas, topology: () => node.publishedTopology() });
   }
 
   start(): void {

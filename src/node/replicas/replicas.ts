@@ -21,6 +21,7 @@ import {
   nodeOf,
   type ReplicaDescriptor,
 } from '../../slot/model/descriptor.js';
+import type { Interval } from '../../slot/model/position.js';
 import type { AckQuestion } from '../../slot/requests/acks.js';
 import type { SlotRequest } from '../../slot/requests/request.js';
 import type { SlotEvent } from '../../slot/slot-parts.js';
@@ -289,6 +290,10 @@ export class Replicas implements LocalSlots, ReplicaHost {
     const isGoing = this.view.desired(groupId)?.includes(slot.descriptor.memberId) === false;
     if (isGoing && !slot.isLeader) return { nodeId: 0, term: 0 };
     return { nodeId: slot.leaderNodeId, term: slot.raft.term };
+  }
+
+  rangeOf(groupId: number): Interval | undefined {
+    return this.byGroup.get(groupId)?.state.range;
   }
 
   removalProof(groupId: number, memberId: MemberId, memberTerm: number): RemovalAnswer {

@@ -31,9 +31,8 @@ export async function askSlots(
         return { ...question, outcome: await sendToSlot(queue, question.groupId, kind, group) };
       }),
     );
-    const moved = answers.filter(({ outcome }) => outcome.kind === 'refused' && outcome.why === 'moved');
-    if (moved.length === 0 || env.monotonicMs() >= untilMs) return answers;
-    for (const { groupId } of moved) node.keysMoved(groupId, table);
+    const hasMoved = answers.some(({ outcome }) => outcome.kind === 'refused' && outcome.why === 'moved');
+    if (!hasMoved || env.monotonicMs() >= untilMs) return answers;
     await pause(env, REROUTE_PAUSE_MS);
   }
 }

@@ -56,6 +56,8 @@ export interface LocalSlots {
   ): ReadReplies;
   execute(groupId: number, request: SlotRequest<Reply, Payload>, expectedTerm: number): void;
   leadership(groupId: number): Leadership;
+  /** The range of keys that the group's replica on this node owns; undefined if there is no replica. */
+  rangeOf(groupId: number): Interval | undefined;
   removalProof(groupId: number, memberId: MemberId, memberTerm: number): RemovalAnswer;
   askAcks(groupId: number, question: AckQuestion): void;
   /** Removes a blocked client from the slot's wait queue. */
@@ -236,7 +238,8 @@ export class Forwarder {
       case 'refused': {
         this.acks.get(reply.requestId)?.({ kind: 'refused' });
         const leader = { nodeId: reply.leaderNodeId, term: reply.term };
-        this.outstanding.settle(reply.requestId, { kind: 'refused', why: reply.why, leader });
+        const { why, range } = reply;
+        this.outstanding.settle(reply.requestId, { kind: 'refused', why, leader, ...(range && { range }) });
         break;
       }
       case 'unknown':
@@ -305,7 +308,8 @@ export class Forwarder {
         : { kind: 'done', requestId, replies, at };
     }
     const { nodeId, term } = this.local.leadership(groupId);
-    return { kind: 'refused', requestId, why: outcome.why, leaderNodeId: nodeId, term };
+    const range = outcome.why === 'moved' ? this.local.rangeOf(groupId) : undefined;
+    return { kind: 'refused', requestId, why: outcome.why, leaderNodeId: nodeId, term, range };
   }
 
   private reply(to: NodeId, reply: WireReply): boolean {

@@ -12,6 +12,7 @@ import type { FairScheduler } from '../../resp/fair-scheduler.js';
 import { PartsReader } from '../../resp/packer.js';
 import type { Reply } from '../../resp/reply.js';
 import type { NodeId } from '../../rpc/transport.js';
+import type { Interval } from '../../slot/model/position.js';
 import type { Outcome, RefusalReason, SlotRequest } from '../../slot/requests/request.js';
 import { StallTimeout } from '../../slot/requests/stall-timeout.js';
 import type { FollowedRequest } from '../measures/tracer.js';
@@ -24,10 +25,15 @@ export interface Leadership {
   readonly term: number;
 }
 
-/** `refused` also carries the leader that the refusing node knows. */
+/** `refused` also carries the leader that the refusing node knows and, for `moved`, the range of its replica. */
 export type ForwardOutcome =
   | Exclude<Outcome<Reply>, { kind: 'refused' }>
-  | { readonly kind: 'refused'; readonly why: RefusalReason; readonly leader: Leadership | undefined };
+  | {
+      readonly kind: 'refused';
+      readonly why: RefusalReason;
+      readonly leader: Leadership | undefined;
+      readonly range?: Interval | undefined;
+    };
 
 /** A request of a session's queue (session-queue.ts) that goes to another node. */
 export interface ForwardedRequest extends Omit<SlotRequest<Reply, Payload>, 'done'> {

@@ -52,7 +52,6 @@ export function planAgain(
 ): Replanned | undefined {
   const { groupId } = command.table.groups[command.slot]!;
   const own = intervalOf(command.table, command.slot);
-  node.keysMoved(groupId, command.table);
   const table = node.topology().tableById(command.table.tableId);
   const hasChanged = table !== undefined && !isSame(intervalOfGroup(table, groupId), own);
   const isOver = command.untilMs !== undefined && command.untilMs <= env.monotonicMs();

@@ -1,6 +1,7 @@
 /** What the queues of all sessions on a node share (session-queue.ts): its own slots, the way to other nodes, and the leaders that it knows. */
-import type { TableInfo } from '../../cluster/topology.js';
+
 import type { Env } from '../../env.js';
+import type { Interval } from '../../slot/model/position.js';
 import type { Tracer } from '../measures/tracer.js';
 import type { RouterSettings } from '../world/settings.js';
 import type { TopologyView } from '../world/topology.js';
@@ -11,9 +12,10 @@ import type { Leaders } from './leaders.js';
 /** The node whose clients' commands are routed. */
 export interface RoutingNode {
   readonly nodeId: number;
-  topology(): Pick<TopologyView, 'layout' | 'isGone' | 'tableById' | 'meantBy'>;
-  /** Reports that a group refused a request because its keys have moved. `known`: the table as it was when the request was routed. */
-  keysMoved(groupId: number, known: TableInfo): void;
+  topology(): Pick<TopologyView, 'epoch' | 'layout' | 'tableById' | 'meantBy'>;
+  publishedTopology(): Pick<TopologyView, 'isGone'>;
+  /** Reports the range with which a group rejected a request that was sent in this epoch (world/routing-topology.ts). */
+  rangeReported(groupId: number, range: Interval, epoch: number): void;
 }
 
 export class Router {
@@ -35,6 +37,6 @@ export class Router {
 
   /** Whether the group no longer exists, because another one has taken over its keys. */
   isGone(groupId: number): boolean {
-    return this.node.topology().isGone(groupId);
+    return this.node.publishedTopology().isGone(groupId);
   }
 }

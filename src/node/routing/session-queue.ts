@@ -262,6 +262,7 @@ export class SessionQueue {
     const { env, settings, node, local, forwarder } = this.router;
     request.enter('sent');
     request.leader = leader;
+    request.epoch = node.topology().epoch;
     request.deadlineMs = env.monotonicMs() + settings.requestTimeoutMs;
     lane.target = leader;
     lane.inFlight++;
@@ -269,10 +270,12 @@ export class SessionQueue {
     else forwarder.send(leader.nodeId, lane.groupId, leader.term, request);
   }
 
-  /** Ends an attempt at a local replica. A refusal gets the leader that this replica knows, as a peer's refusal would. */
+  /** Ends an attempt at a local replica. A refusal gets the leader that this replica knows and its range, as a peer's refusal would. */
   endedHere(request: QueuedRequest, outcome: Outcome<Reply>): void {
     if (outcome.kind !== 'refused') return this.ended(request, outcome);
-    this.ended(request, { ...outcome, leader: this.router.local.leadership(request.groupId) });
+    const { local } = this.router;
+    const range = outcome.why === 'moved' ? local.rangeOf(request.groupId) : undefined;
+    this.ended(request, { ...outcome, leader: local.leadership(request.groupId), range });
   }
 
   /** Ends an attempt: the request is answered, waits for a retry, or has moved. */
@@ -288,6 +291,8 @@ export class SessionQueue {
       request.noLeaderAtMs = undefined;
     }
     const isMoved = outcome.kind === 'refused' && outcome.why === 'moved';
+    if (isMoved && outcome.range)
+      this.router.node.rangeReported(request.groupId, outcome.range, request.epoch);
     if (isMoved && followsKeys(request)) markMoved(lane, request);
     else if (this.mayRetry(request, outcome)) markRetry(lane, request);
     else if (outcome.kind !== 'refused') noteRun(lane, request);
@@ -462,6 +467,8 @@ class QueuedRequest implements ForwardedRequest {
   readonly isStandIn: boolean;
   /** The leader that it was last sent to. */
   leader = NOT_SENT;
+  /** The epoch of this node's topology at that time. */
+  epoch = 0;
   deadlineMs = Number.POSITIVE_INFINITY;
   /** When to give up finding a leader; undefined until a leader is first missing or refuses. */
   noLeaderAtMs: number | undefined;

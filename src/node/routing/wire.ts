@@ -14,7 +14,7 @@
  *   reply    u8 version (1) | u8 kind | varint requestId | ...
  *     part     bytes: a piece of a request's single, large reply; `done` brings the last piece
  *     done     varint replies | each: bytes, RESP3 | for a write: varint index | varint term of its log entry
- *     refused  u8 why | varint leaderNodeId | varint term
+ *     refused  u8 why | varint leaderNodeId | varint term | for `moved`: the slot's interval, which releases before level 7 omit and ignore
  *     unknown  nothing more
  *     leader   varint leaderNodeId | varint term
  *     removalProof  u8 verdict | varint term
@@ -108,6 +108,7 @@ export type WireReply =
       readonly why: RefusalReason;
       readonly leaderNodeId: number;
       readonly term: number;
+      readonly range?: Interval | undefined;
     }
   | { readonly kind: 'unknown'; readonly requestId: number }
   | {
@@ -251,6 +252,7 @@ export function encodeReplyMessage(reply: WireReply): Buffer {
       break;
     case 'refused':
       out.u8(REASONS.indexOf(reply.why)).varint(reply.leaderNodeId).varint(reply.term);
+      if (reply.range !== undefined) encodeInterval(out, reply.range);
       break;
     case 'leader':
       out.varint(reply.leaderNodeId).varint(reply.term);
@@ -282,7 +284,8 @@ export function decodeReplyMessage(bytes: Buffer): WireReply {
       return { kind, requestId, count: input.varint(), lost: input.u8() === 1 };
     case 'refused': {
       const why = REASONS[input.u8()] ?? 'notLeader';
-      return { kind, requestId, why, leaderNodeId: input.varint(), term: input.varint() };
+      const refusal = { kind, requestId, why, leaderNodeId: input.varint(), term: input.varint() };
+      return input.remaining === 0 ? refusal : { ...refusal, range: decodeInterval(input) };
     }
     case 'leader':
       return { kind, requestId, leaderNodeId: input.varint(), term: input.varint() };

@@ -13,7 +13,7 @@
  */
 import { nodeOf } from '../../slot/model/descriptor.js';
 import { keptUnits } from '../../slot/model/kept-units.js';
-import { isSame, joined, overlapOf } from '../../slot/model/position.js';
+import { areAdjacent, contains, joined } from '../../slot/model/position.js';
 import type { Step } from '../../slot/model/steps.js';
 import { hasCaughtUp } from '../world/membership-plan.js';
 import type { NodeSlot } from '../world/node-slot.js';
@@ -29,7 +29,7 @@ export interface AliveClock {
 
 export function isMerged({ state }: NodeSlot, source: NodeSlot): boolean {
   const [all, its] = [state.own.all, source.state.own.all];
-  return all !== undefined && its !== undefined && isSame(overlapOf(all, its), its);
+  return all !== undefined && its !== undefined && contains(all, its);
 }
 
 /**
@@ -37,8 +37,19 @@ export function isMerged({ state }: NodeSlot, source: NodeSlot): boolean {
  * merge that has begun goes on without absent members.
  */
 export function canMerge(slot: NodeSlot, source: NodeSlot, clock: AliveClock): boolean {
+  if (!areMergeable(slot, source)) return false;
   if (slot.state.own.expectedSource !== undefined) return true;
   return areTogether(slot, source) && [slot, source].every((one) => haveCaughtUp(one, clock));
+}
+
+/** Whether the two logs allow the merge: the ranges are adjacent, and neither slot takes part in another merge. PM's metadata may disagree. */
+function areMergeable(slot: NodeSlot, source: NodeSlot): boolean {
+  const [own, its] = [slot.state.own, source.state.own];
+  const [targetId, sourceId] = [slot.descriptor.groupId, source.descriptor.groupId];
+  const isTargetFree = own.mergeTarget === undefined && (own.expectedSource ?? sourceId) === sourceId;
+  const isSourceFree =
+    its.expectedSource === undefined && (its.mergeTarget?.groupId ?? targetId) === targetId;
+  return isTargetFree && isSourceFree && areAdjacent(slot.state.range, source.state.range);
 }
 
 function haveCaughtUp(slot: NodeSlot, { aliveMs, monotonicMs }: AliveClock): boolean {
@@ -77,7 +88,7 @@ export async function merge(
     // Clients of both wait from here on.
     for (const { reshaping } of both) reshaping.hold();
     // First apply what an earlier leader has logged: it may have completed the merge.
-    if (!(await leading.until(isAtRest, HELD_MS_MAX)) || isMerged(slot, source)) return;
+    if (!(await leading.until(isAtRest, HELD_MS_MAX)) || !areMergeable(slot, source)) return;
     const mayBegin = (): boolean => isAtRest() && isEverywhere() && canMerge(slot, source, clock);
     if (own.expectedSource === undefined) {
       if (!(await leading.until(mayBegin, HELD_MS_MAX))) return;

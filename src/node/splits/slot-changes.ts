@@ -9,7 +9,7 @@ import type { NodeSlot } from '../world/node-slot.js';
 import type { TopologyView } from '../world/topology.js';
 import { canMerge, isMerged, merge } from './merges.js';
 import { nextNodeOf } from './reshaped-replicas.js';
-import { isSplit, type SplitParts, split } from './splits.js';
+import { canSplit, isSplit, type SplitParts, split } from './splits.js';
 import { WhileLeading } from './while-leading.js';
 
 export interface SlotChangesParts extends SplitParts {
@@ -56,7 +56,7 @@ export class SlotChanges {
   }
 
   private advanceSplit(slot: NodeSlot, cut: Cut): void {
-    if (isSplit(slot, cut)) return;
+    if (!canSplit(slot, cut)) return;
     const isDone = (): boolean => isSplit(slot, cut);
     this.run('split', [slot], isDone, (leading) => split(this.parts, slot, cut, leading));
   }

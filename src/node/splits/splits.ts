@@ -42,6 +42,13 @@ export function isSplit({ state }: NodeSlot, { at }: Cut): boolean {
   return interval !== undefined && !isBefore(at, interval.to);
 }
 
+/** Whether the slot's own log allows the split. PM's metadata may disagree with it, for example after it was restored from a backup. */
+export function canSplit({ state }: NodeSlot, { at }: Cut): boolean {
+  const { own, range } = state;
+  const isMerging = (own.expectedSource ?? own.mergeTarget) !== undefined;
+  return !isMerging && isBefore(range.from, at) && isBefore(at, range.to);
+}
+
 export async function split(
   parts: SplitParts,
   slot: NodeSlot,
@@ -57,7 +64,7 @@ export async function split(
     if (!(await leading.until(() => state.locks.isEmpty, LOCKS_MS_MAX))) return;
     reshaping.hold();
     const isReady = (): boolean => reshaping.isAtRest && state.locks.isEmpty && survey.misplaced.size === 0;
-    if (!(await leading.until(isReady, HELD_MS_MAX)) || survey.isOver || isSplit(slot, cut)) return;
+    if (!(await leading.until(isReady, HELD_MS_MAX)) || survey.isOver || !canSplit(slot, cut)) return;
     if (!reshaping.propose(splitOf(slot, cut, survey.keys))) return;
     await leading.until(() => isSplit(slot, cut) && state.own.newSlot === undefined, WRITE_MS_MAX);
   } finally {
@@ -113,7 +120,7 @@ function write(env: Env, slot: NodeSlot, step: Step): Promise<boolean> {
 
 /** The new slot's first members are on the nodes of those that vote here. */
 function splitOf({ state, status }: NodeSlot, { at, sisterId }: Cut, keys: number): Step {
-  const { from, to } = state.own.all ?? state.order.whole;
+  const { from, to } = state.range;
   const members = status.configuration.voters.map((member) => memberOf(nodeOf(member), 0));
   const newSlot = { groupId: sisterId, interval: { from: at, to }, keys, members };
   return { kind: 'split', interval: { from, to: at }, newSlot };

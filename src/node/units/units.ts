@@ -40,7 +40,7 @@ interface UnitsNode {
   readonly channels: Pick<Channels, 'keysAreFollowed' | 'tellAll'>;
   readonly view: { readonly costs: Pick<CommandCosts, 'around'> };
   topology(): TopologyView;
-  keysMoved(groupId: number, pending: TableInfo): void;
+  publishedTopology(): Pick<TopologyView, 'isGone'>;
 }
 
 export interface UnitsHost {
@@ -96,7 +96,8 @@ export class Units implements UnitDriver {
       own ??= new SessionQueue(node.router, `${node.incarnation}:units`);
       return own;
     };
-    const isGone = (groupId: number): boolean => node.topology().isGone(groupId);
+    // Locks and effects are dropped for a group that is gone, so a routing hint is not enough here.
+    const isGone = (groupId: number): boolean => node.publishedTopology().isGone(groupId);
     const isLeader = (groupId: number): boolean => replicas.get(groupId)?.isLeader === true;
     this.finisher = new Finisher(env, session, isLeader, isGone);
     const isUnderWay = (unit: string): boolean => this.underWay.has(unit);
@@ -304,18 +305,11 @@ export class Units implements UnitDriver {
       ...{ id, home, topology, unit, locks, deadlineMs },
       nowMs: () => slot.clock.nowMs(),
       internal: (name) => slot.state.internal.get(name),
-      ask: async (kind, groupId, group) => {
+      ask: (kind, groupId, group) => {
         const table = topology.place(groupId)?.table;
         // A step on a whole slot names no key, so it carries the slot's interval: the slot refuses it after a split or merge.
         const isOfAll = table?.starts !== undefined && group.kind === 'step' && isOfWholeSlot(group.step);
-        const outcome = await sender.ask(
-          kind,
-          groupId,
-          group,
-          isOfAll ? intervalOfGroup(table, groupId) : undefined,
-        );
-        if (outcome.kind === 'refused' && outcome.why === 'moved' && table) node.keysMoved(groupId, table);
-        return outcome;
+        return sender.ask(kind, groupId, group, isOfAll ? intervalOfGroup(table, groupId) : undefined);
       },
       isFollowed: node.channels.keysAreFollowed,
       tell: (notices, groupId) => node.channels.tellAll(notices, groupId),
@@ -356,10 +350,13 @@ class UnitSender {
     group: Group,
     meant: Interval | undefined,
   ): Promise<RouteOutcome> {
+    if (groupId !== this.home.descriptor.groupId) return sendToSlot(this.queue, groupId, kind, group, meant);
     // A large unit may be past its deadline by now. Each request still gets the usual timeout, as it would at any other slot.
-    if (groupId === this.home.descriptor.groupId)
-      return this.atHome(kind, group, Math.max(this.deadlineMs, this.nextDeadlineMs()), meant);
-    return sendToSlot(this.queue, groupId, kind, group, meant);
+    const outcome = await this.atHome(kind, group, Math.max(this.deadlineMs, this.nextDeadlineMs()), meant);
+    const { node } = this.queue.router;
+    if (outcome.kind === 'refused' && outcome.why === 'moved')
+      node.rangeReported(groupId, this.home.state.range, node.topology().epoch);
+    return outcome;
   }
 
   /** Sends a request to the local home replica, which refuses it outside the term in which the unit began. */

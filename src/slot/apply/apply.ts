@@ -6,12 +6,14 @@
  * on the entry and the state alone, so that every replica ends up the same.
  */
 import { invariant } from '../../assert.js';
+import { RANGE_CHECK_LEVEL } from '../../cluster/features.js';
 import { type Random, seededRandom } from '../../random.js';
 import { argumentsOf, type CommandEntry, decodeEntry } from '../model/entry.js';
 import { type CommandGroup, type Group, keysOf } from '../model/group.js';
 import { Announcements, type Pace } from '../model/heavy.js';
 import { keyOf, nameOf } from '../model/keys.js';
 import type { StateMachine } from '../model/machine.js';
+import { hasKey, textOf } from '../model/position.js';
 import { changesInterval, type Step } from '../model/steps.js';
 import {
   ANY_KEY,
@@ -184,7 +186,10 @@ export class EntryRun<R> {
   }
 
   private applyGroup(group: Group): void {
-    if (this.command === 0) this.host?.before(this, this.group);
+    if (this.command === 0) {
+      if (this.state.own.isLogged && this.entry.rules >= RANGE_CHECK_LEVEL) this.assertInRange(group);
+      this.host?.before(this, this.group);
+    }
     const replies = this.applied(group);
     if (group.kind !== 'step' && replies.length !== group.commands.length)
       invariant(false, 'commands and replies differ in number', { index: this.index, group: this.group });
@@ -193,6 +198,16 @@ export class EntryRun<R> {
     this.group++;
     this.command = 0;
     this.lone = undefined;
+  }
+
+  /** The leader has checked the same keys (requests/range-check.ts). A write to another slot's key would be acknowledged and then lost. */
+  private assertInRange(group: Group): void {
+    const { range, own, options } = this.state;
+    for (const key of keysOf(group, this.machine)) {
+      if (own.mergeTarget === undefined && hasKey(range, key)) continue;
+      const fields = { groupId: options.groupId, index: this.index, range: textOf(range) };
+      invariant(false, 'a log entry names a key that the slot does not own', fields);
+    }
   }
 
   private applied(group: Group): R[] {

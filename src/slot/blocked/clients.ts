@@ -128,6 +128,16 @@ export class BlockedClients<R> {
     if (theirs.length > 0) this.channels.wakeAllClients(this.slot.descriptor.groupId, from);
   }
 
+  /** Drops the clients that wait for a key which the slot no longer owns. Their nodes register them again at the key's new slot. */
+  keepOnly(isOwn: (key: Buffer) => boolean): void {
+    const moved = [...this.clients.values()].filter(
+      ({ state, wanted }) => state !== 'taking' && !wanted.keys.every(isOwn),
+    );
+    for (const client of moved) this.forget(client);
+    for (const from of new Set(moved.map((client) => client.from)))
+      this.channels.wakeAllClients(this.slot.descriptor.groupId, from);
+  }
+
   /** Called when this replica leads no more, or is closed. Requests that are under way here have been answered by then. */
   end(): void {
     const nodes = new Set([...this.clients.values()].map(({ from }) => from));

@@ -1,6 +1,6 @@
 /**
- * The records that say which keys a group owns, once it has been split or merged, or was made by a split. Until then its keys follow from
- * its table (layout.ts).
+ * The records that say which keys a group owns. A slot without them is its table's only one, or takes its range from the topology
+ * (layout.ts) until its leader has logged it.
  *
  * They are internal records of the state, so checkpoints and snapshots include them, and FLUSHALL leaves them.
  */
@@ -12,6 +12,8 @@ import * as position from './position.js';
 
 /** The slot's interval, encoded as in position.ts. */
 export const INTERVAL = 'interval';
+/** The interval that the slot had when its table was created. Its leader logs it before its first entry of feature level 7. */
+export const INITIAL_INTERVAL = 'initialInterval';
 /** The slot that a split makes, until its rows are handed over (node/splits/handovers.ts). */
 export const NEW_SLOT = 'sister';
 /** The group that has taken over all keys of this slot, or is about to. */

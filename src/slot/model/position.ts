@@ -67,6 +67,14 @@ export function isEmpty({ from, to }: Interval): boolean {
   return !isBefore(from, to);
 }
 
+export function contains(outer: Interval, inner: Interval): boolean {
+  return !isBefore(inner.from, outer.from) && !isBefore(outer.to, inner.to);
+}
+
+export function areAdjacent(one: Interval, other: Interval): boolean {
+  return one.to === other.from || other.to === one.from;
+}
+
 export function overlapOf(one: Interval, other: Interval): Interval {
   return { from: laterOf(one.from, other.from), to: earlierOf(one.to, other.to) };
 }

@@ -13,6 +13,7 @@
  *   forget unit
  *   fate   unit                   isOpen
  *   home   key ...                copyPages
+ *   range  interval               initialRange; from feature level 7 on
  *   split  interval newSlot
  *   expect [groupId]              expectMerge
  *   leave  target
@@ -69,6 +70,8 @@ export function writtenStep(step: Step): Argv {
       return [named('fate'), latin1(step.unit)];
     case 'copyPages':
       return [named('home'), ...step.keys];
+    case 'initialRange':
+      return [named('range'), own.encodeInterval(step.interval)];
     case 'split':
       return [named('split'), own.encodeInterval(step.interval), own.encodeNewSlot(step.newSlot)];
     case 'expectMerge':
@@ -121,6 +124,7 @@ const READERS: ReadonlyMap<string, (input: Words) => Step> = new Map(
     forget: (input): Step => ({ kind: 'forget', unit: input.text() }),
     fate: (input): Step => ({ kind: 'isOpen', unit: input.text() }),
     home: (input): Step => ({ kind: 'copyPages', keys: input.rest() }),
+    range: (input): Step => ({ kind: 'initialRange', interval: own.decodeInterval(input.next()) }),
     split: (input): Step => {
       const [interval, newSlot] = [own.decodeInterval(input.next()), own.decodeNewSlot(input.next())];
       return { kind: 'split', interval, newSlot };

@@ -86,8 +86,10 @@ export interface SlotEffects {
   readonly effects: Buffer;
 }
 
-/** The steps that a leader logs to split or merge its slot. */
+/** The steps that a leader logs to set the range of its slot, or to split or merge it. */
 export type SlotStep =
+  /** Records the range of a slot that was never split or merged, so that no replica depends on its node's topology for it. */
+  | { readonly kind: 'initialRange'; readonly interval: Interval }
   /** Copies the pages of large values that were renamed, so that they lie at their key's position. */
   | { readonly kind: 'copyPages'; readonly keys: readonly Buffer[] }
   /** The slot keeps this interval; the positions after it go to the new slot. */

@@ -5,6 +5,7 @@
  * Invariants: a write is refused, or put back, or stands in exactly one entry; slot time is stamped when the entry is made.
  * Left out: when the leader may propose (slot.ts), and what becomes of the entries (requests.ts).
  */
+import { RANGE_CHECK_LEVEL } from '../../cluster/features.js';
 import type { Raft } from '../../raft/raft.js';
 import { argumentsOf, bytesOfGroup, ENTRY_HEAD_BYTES_MAX, encodeEntry } from '../model/entry.js';
 import { type Group, stepGroup } from '../model/group.js';
@@ -26,6 +27,8 @@ export class Proposals<R> implements ClockEntries {
   private sweepIndex = 0;
   /** Index of the newest entry that this leader knows to be in its log. Applying it advances slot time. */
   private newestIndex = 0;
+  /** The term in which this leader proposed the slot's initial range. */
+  private rangeProposedInTerm = 0;
 
   constructor(
     private readonly slot: ServedSlot<R>,
@@ -115,7 +118,23 @@ export class Proposals<R> implements ClockEntries {
     return result.kind === 'accepted';
   }
 
+  /**
+   * Appends an entry, preceded by the slot's range if the log does not hold that yet. The topology's range is right here: this leader has applied
+   * all entries of earlier terms, and none of them was a split or merge.
+   */
   private append(timeMs: number, groups: readonly Group[]): ReturnType<Raft['propose']> {
+    const { peers, raft, state } = this.slot;
+    const { isLogged, initialInterval: interval } = state.own;
+    const isMissing = !isLogged && interval !== undefined && this.rangeProposedInTerm !== raft.term;
+    if (isMissing && peers.featureLevel() >= RANGE_CHECK_LEVEL) {
+      const result = this.appendEntry(timeMs, [stepGroup({ kind: 'initialRange', interval })]);
+      if (result.kind !== 'accepted') return result;
+      this.rangeProposedInTerm = raft.term;
+    }
+    return this.appendEntry(timeMs, groups);
+  }
+
+  private appendEntry(timeMs: number, groups: readonly Group[]): ReturnType<Raft['propose']> {
     const { env, peers, raft } = this.slot;
     const rules = peers.featureLevel();
     const data = encodeEntry({

@@ -4,8 +4,8 @@
  */
 import { SENT_BACK_LEVEL } from '../../cluster/features.js';
 import type { Env, Timer } from '../../env.js';
-import { isSame } from '../model/position.js';
 import type { OwnKeys } from '../state/own-keys.js';
+import { isExpectedRange } from './range-check.js';
 import type { SlotRequest } from './request.js';
 
 /**
@@ -34,9 +34,7 @@ export class SentBack {
   /** Whether the request must be refused too, wherever its keys are. */
   follows(own: OwnKeys, { session, group, meant }: Routed): boolean {
     if (this.untilMs.size === 0 || group.kind === 'step') return false;
-    // `meant` is the interval that the sender took the slot to have. A sender that names none takes it for never split or merged.
-    const isRoutedRight = meant === undefined ? own.interval === undefined : isSame(meant, own.all);
-    return !isRoutedRight && (this.untilMs.get(session) ?? 0) > this.env.monotonicMs();
+    return !isExpectedRange(own, meant) && (this.untilMs.get(session) ?? 0) > this.env.monotonicMs();
   }
 
   private forgetLater(): void {

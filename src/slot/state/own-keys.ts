@@ -7,6 +7,7 @@ import {
   decodeNewSlot,
   decodeNumber,
   EXPECTED_SOURCE,
+  INITIAL_INTERVAL,
   INTERVAL,
   LIVES,
   MERGE_SOURCE,
@@ -18,11 +19,16 @@ import {
 import type { Interval } from '../model/position.js';
 import type { Survey } from './survey.js';
 
-const NAMES = [INTERVAL, NEW_SLOT, MERGE_TARGET, MERGE_SOURCE, LIVES, EXPECTED_SOURCE];
+const NAMES = [INTERVAL, NEW_SLOT, MERGE_TARGET, MERGE_SOURCE, LIVES, EXPECTED_SOURCE, INITIAL_INTERVAL];
 
 export class OwnKeys {
-  /** The interval of keys that it had when its table was made; undefined when the table has no other slots. */
+  /** The interval of keys that it had when its table was created; undefined when the table has no other slots. */
   initialInterval: Interval | undefined;
+  /**
+   * Whether `all` comes from the log, and is therefore the same on every replica. Otherwise it comes from the node's topology, which on a
+   * lagging replica may already reflect a later split or merge.
+   */
+  isLogged = false;
   /** The interval after the last split or merge, if any. */
   interval: Interval | undefined;
   /** The slot that a split makes, until its rows are handed over. */
@@ -58,10 +64,12 @@ export class OwnKeys {
   }
 
   read(internal: InternalRecords): void {
-    const [interval, newSlot, mergeTarget, mergeSource, lives, expectedSource] = NAMES.map((name) =>
+    const [interval, newSlot, mergeTarget, mergeSource, lives, expectedSource, initial] = NAMES.map((name) =>
       internal.get(name),
     );
     this.interval = interval && decodeInterval(interval);
+    if (initial !== undefined) this.initialInterval = decodeInterval(initial);
+    this.isLogged = (interval ?? initial) !== undefined;
     this.newSlot = newSlot && decodeNewSlot(newSlot);
     this.mergeTarget = mergeTarget && decodeMergeTarget(mergeTarget);
     this.mergeSource = mergeSource && decodeNumber(mergeSource);

@@ -9,12 +9,14 @@
  * - A cleared state moves to a new stateId in memory at once; the engine follows with the next checkpoint, in whose
  *   batch the pointer switches. The old id becomes garbage, cleared in the background (checkpoint.ts).
  */
+
 import { invariant } from '../../assert.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import { BODY_LIMITS, type BodyLimits } from '../model/body.js';
 import type { InternalChanges, InternalRecords } from '../model/internal-records.js';
 import { nameOf, recordKey } from '../model/keys.js';
 import { KeyLocks } from '../model/locks.js';
+import type { Interval } from '../model/position.js';
 import { isBefore } from '../model/position.js';
 import type { KeyRecord, ScanPosition, Walk } from '../model/txn.js';
 import {
@@ -101,6 +103,12 @@ export class SlotState {
     ({ expiry: this.expiry, internal: this.internal } = noResident(expiriesKept));
     this.complete = existing === undefined || existing.keys === 0;
     this.keys = existing?.keys ?? 0;
+  }
+
+  /** The positions of the keys that this state owns. It is empty once the slot has been merged into another. */
+  get range(): Interval {
+    const all = this.own.all ?? this.order.whole;
+    return this.own.mergeTarget?.hasAll ? { from: all.from, to: all.from } : all;
   }
 
   get dirtyBytes(): number {

@@ -36,14 +36,22 @@ export interface CallPart {
   readonly argv: readonly Buffer[];
 }
 
+export interface CallRoute {
+  readonly parts: readonly CallPart[];
+  /** Runs the command as a cross-slot transaction. Set if it needs keys of several slots at once. */
+  readonly runOverSlots?: (() => Promise<RouteOutcome>) | undefined;
+}
+
 export interface CallHost {
   readonly env: Pick<Env, 'after' | 'monotonicMs'>;
   readonly calls: BlockedCalls;
   readonly queue: Pick<SessionQueue, 'execute' | 'name'>;
   /** Removes the client from a leader's wait queue. */
   leave(leaderNodeId: NodeId, groupId: number, session: string, part: number): void;
-  /** Cuts the call into parts again, after this group has refused it because its keys moved. */
-  partsNow(splitGroupId: number): readonly CallPart[];
+  /** Routes the call by the node's current topology. */
+  route(): CallRoute;
+  /** How long a call whose timeout has passed may follow keys that have moved, if it has not tried them yet. */
+  readonly rerouteMsMax: number;
   /** The error that ends the wait, if any: the table was dropped, the user lost a right, or the client is redirected. */
   refusal(): Reply | undefined;
 }
@@ -52,8 +60,6 @@ export interface CallOptions {
   readonly tableId: number;
   readonly kind: 'read' | 'write';
   readonly timeoutMs: number;
-  /** Runs the command as a unit. Set if it needs keys of several slots at once. */
-  readonly runOverSlots?: (() => Promise<RouteOutcome>) | undefined;
 }
 
 interface OpenPart extends CallPart {
@@ -67,7 +73,10 @@ interface OpenPart extends CallPart {
 }
 
 export class BlockedCall implements Blocked {
-  private parts: readonly OpenPart[];
+  private parts: readonly OpenPart[] = [];
+  private runOverSlots: CallRoute['runOverSlots'];
+  /** When a slot first rejected the call because its keys had moved. */
+  private firstMovedAtMs: number | undefined;
   private underWay: OpenPart | undefined;
   private isOver = false;
   /** The client's timeout has passed. */
@@ -79,10 +88,9 @@ export class BlockedCall implements Blocked {
   constructor(
     private readonly host: CallHost,
     private readonly options: CallOptions,
-    parts: readonly CallPart[],
     private readonly answer: Answer,
   ) {
-    this.parts = parts.map(opened);
+    this.route(false);
   }
 
   /** Whether the client counts as blocked: from when all parts have found nothing until it is answered, retries included, as in Redis. */
@@ -169,7 +177,7 @@ export class BlockedCall implements Blocked {
 
   private ask(part: OpenPart): void {
     const { next, groupId, argv } = part;
-    const { runOverSlots } = this.options;
+    const { runOverSlots } = this;
     part.next = undefined;
     this.underWay = part;
     if (next === 'command' && runOverSlots !== undefined)
@@ -196,7 +204,7 @@ export class BlockedCall implements Blocked {
       part: part.number,
     });
     this.underWay = undefined;
-    if (outcome.kind === 'refused' && outcome.why === 'moved') return this.moved(part.groupId);
+    if (outcome.kind === 'refused' && outcome.why === 'moved') return this.moved(outcome);
     if (outcome.kind === 'refused' && PASSING.has(outcome.why)) return this.refused(part, sent, outcome);
     if (outcome.kind === 'unknown') return this.end(CLOSE);
     if (outcome.kind !== 'done') return this.end(replyTo(outcome));
@@ -212,11 +220,29 @@ export class BlockedCall implements Blocked {
     else this.goOn();
   }
 
-  private moved(groupId: number): void {
+  private moved(outcome: RouteOutcome): void {
     if (this.isOver) return;
+    const { env, rerouteMsMax } = this.host;
+    const { isWaiting } = this;
+    this.firstMovedAtMs ??= env.monotonicMs();
+    const isOverdue = this.isLate && env.monotonicMs() - this.firstMovedAtMs >= rerouteMsMax;
+    if (isOverdue && !isWaiting) return this.end(replyTo(outcome));
     for (const part of this.parts) this.leave(part);
-    this.parts = this.host.partsNow(groupId).map(opened);
+    this.route(isWaiting);
     this.later();
+  }
+
+  /** `isKnown`: every key has been tried once, so the call may end at its timeout without trying the new slots. */
+  private route(isKnown: boolean): void {
+    const { parts, runOverSlots } = this.host.route();
+    this.runOverSlots = runOverSlots;
+    this.parts = parts.map((part, number) => ({
+      ...part,
+      number,
+      leaderNodeId: undefined,
+      next: 'command',
+      isKnown,
+    }));
   }
 
   private refused(part: OpenPart, sent: 'command' | 'probe', outcome: RouteOutcome): void {
@@ -251,8 +277,4 @@ export class BlockedCall implements Blocked {
     part.leaderNodeId = undefined;
     if (leaderNodeId !== undefined) this.host.leave(leaderNodeId, groupId, this.host.queue.name, number);
   }
-}
-
-function opened(part: CallPart, number: number): OpenPart {
-  return { ...part, number, leaderNodeId: undefined, next: 'command', isKnown: false };
 }

@@ -1,5 +1,4 @@
 /** A connection's side of blocking commands: starts its own calls, and unblocks other clients (CLIENT UNBLOCK). */
-import type { TableInfo } from '../../../cluster/topology.js';
 import type { Args } from '../../../commands/command.js';
 import { gate, isWrite, type Request } from '../../../commands/table.js';
 import { type Answer, CLOSE } from '../../../resp/handler.js';
@@ -15,7 +14,7 @@ import { nameOfReader } from '../../routing/wire.js';
 import { type Asking, denialOf } from '../permission.js';
 import type { SessionHost } from '../session-host.js';
 import type { Client, SlotRequests } from '../slot-requests.js';
-import { BlockedCall, type CallHost } from './call.js';
+import { BlockedCall, type CallHost, type CallRoute } from './call.js';
 import { firstPart, partsOf } from './parts.js';
 
 export interface BlockingSession extends Asking {
@@ -83,21 +82,9 @@ export class BlockedClient {
     if (table === undefined) return answer(current.absence);
     const refusal = this.refusalOf(request);
     if (refusal !== undefined) return answer(refusal);
-    const parts = partsOf(request, table);
-    const { queue, scriptUser } = this.session;
-    const runOverSlots =
-      parts === undefined
-        ? () => sendUnit(this.session.host, queue, [{ table, request }], scriptUser)
-        : undefined;
     const kind = isWrite(request.row) ? 'write' : 'read';
-    const options = { tableId: table.tableId, kind, timeoutMs, runOverSlots } as const;
     this.request = request;
-    this.call = new BlockedCall(
-      this.hostOf(request, table),
-      options,
-      parts ?? firstPart(request, table),
-      answer,
-    );
+    this.call = new BlockedCall(this.hostOf(request), { tableId: table.tableId, kind, timeoutMs }, answer);
     this.call.begin();
     // The client has closed its sending side: try the command once, but don't block.
     if (this.sendsNoMore) this.call.timeOut();
@@ -152,9 +139,18 @@ export class BlockedClient {
     return plan.kind === 'crossSlot' ? CROSS_SLOT : undefined;
   }
 
-  private hostOf(request: Request, asked: TableInfo): CallHost {
-    const { env, forwarder, local, nodeId } = this.session.host.router;
-    let known = asked;
+  private route(request: Request): CallRoute {
+    const { current, host, queue, scriptUser } = this.session;
+    const table = current.info;
+    if (table === undefined) return { parts: [] };
+    const parts = partsOf(request, table);
+    if (parts !== undefined) return { parts };
+    const runOverSlots = (): Promise<RouteOutcome> => sendUnit(host, queue, [{ table, request }], scriptUser);
+    return { parts: firstPart(request, table), runOverSlots };
+  }
+
+  private hostOf(request: Request): CallHost {
+    const { env, forwarder, local, nodeId, settings } = this.session.host.router;
     return {
       env,
       calls: forwarder.blocked,
@@ -163,12 +159,8 @@ export class BlockedClient {
         if (leaderNodeId === nodeId) local.leave(groupId, session, part);
         else forwarder.leave(leaderNodeId, groupId, session, part);
       },
-      partsNow: (groupId) => {
-        this.session.host.keysMoved(groupId, known);
-        const table = this.session.current.info;
-        known = table ?? known;
-        return table === undefined ? [] : (partsOf(request, table) ?? firstPart(request, table));
-      },
+      route: () => this.route(request),
+      rerouteMsMax: settings.noLeaderTimeoutMs,
       refusal: () => this.refusalOf(request),
     };
   }
