@@ -213,6 +213,7 @@ const JUDGES: readonly (readonly [words: RegExp, judge: string])[] = [
     /elsewhere, .* on machine|a row of state|rows under|keys came or went|state of no replica/,
     'equal replicas',
   ],
+  [/outside its range|does not own|not its own/, 'key ranges'],
   [/a lease of term/, 'leases'],
   [/was decided twice|^operator-/, 'decisions'],
   [/is wished again/, 'member ids'],

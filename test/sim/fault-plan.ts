@@ -29,6 +29,7 @@ export const FAULT_KINDS = [
   'membership',
   'sleep',
   'slots',
+  'misroute',
 ] as const;
 
 export type FaultKind = (typeof FAULT_KINDS)[number];
@@ -106,6 +107,26 @@ export function planSlotChanges(
       dice: random.u32(),
     };
   });
+}
+
+/** Wrong routing around some of the splits and merges: a node is misled from shortly before one of them, for up to two seconds. */
+export function planMisrouting(
+  random: Random,
+  machines: number,
+  slotChanges: readonly PlannedFault[],
+  numbersFrom: number,
+): readonly PlannedFault[] {
+  return slotChanges
+    .filter(() => random.below(2) === 0)
+    .map(({ atUs }, i) => ({
+      number: numbersFrom + i,
+      atUs: Math.max(0, atUs - 200_000 + random.below(1_000_000)),
+      kind: 'misroute',
+      machine: 1 + random.below(machines),
+      atLeader: random.below(2) === 0,
+      durationUs: 1 + random.below(2_000_000),
+      dice: random.u32(),
+    }));
 }
 
 function durationOf(random: Random, { durationUsMax, electionUs, longEvery }: FaultSettings): number {

@@ -7,6 +7,7 @@
 import type { NodeSlot } from '../../src/node/world/node-slot.js';
 import { type Random, seededRandom } from '../../src/random.js';
 import type { FaultKind, PlannedFault } from './fault-plan.js';
+import { MISROUTINGS, misroute } from './misrouting.js';
 import { changeSlots, operate } from './moves.js';
 import { drawPartition, type Partition } from './partitions.js';
 import type { SimClient } from './sim-clients.js';
@@ -63,6 +64,8 @@ export class Faults {
   struck = 0;
   private active = false;
   private ambushes: Ambush[] = [];
+  /** Functions that end the misrouting of a node. */
+  private readonly misrouted: (() => void)[] = [];
   private readonly strikers: Readonly<Record<FaultKind, Striker>> = {
     crash: ({ fault, machine, random }) => this.crash(fault, machine, pick(random, END_MODES)),
     crashAtEffect: (strike) => this.ambush(strike),
@@ -84,6 +87,7 @@ export class Faults {
     membership: (strike) => this.membership(strike),
     slots: ({ random }) => changeSlots(this.world.placement, random),
     sleep: (strike) => this.sleep(strike),
+    misroute: (strike) => this.misroute(strike),
   };
 
   constructor(private readonly world: World) {}
@@ -99,6 +103,7 @@ export class Faults {
     this.ambushes = [];
     const { world } = this;
     world.network.healAll();
+    for (const end of this.misrouted.splice(0)) end();
     if (world.placement.pm === undefined) world.placement.start();
     for (const machine of world.machines) {
       machine.life?.wakeUp();
@@ -300,6 +305,15 @@ export class Faults {
     // Refused, or its answer lost with PM: then it is not wished, or is.
     pm.manager.setReplicas(table, replicas).catch(() => {});
     return `table ${table} shall have ${replicas} replicas`;
+  }
+
+  private misroute({ fault, machine: { node, number }, random }: Strike): string | undefined {
+    if (node === undefined) return undefined;
+    const kind = pick(random, MISROUTINGS);
+    const end = misroute(node, kind, this.world.oracles.keyRanges.history, random);
+    this.misrouted.push(end);
+    this.after(fault.durationUs, end);
+    return `machine ${number} routes by a wrong topology: ${kind}`;
   }
 
   private drawPartition({ nodeId }: SimMachine, random: Random): Partition | undefined {

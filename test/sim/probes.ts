@@ -16,6 +16,8 @@ import { Admission } from '../../src/slot/admission.js';
 import { EntryRun } from '../../src/slot/apply/apply.js';
 import { EarlyApply } from '../../src/slot/async/early-apply.js';
 import { Freezer } from '../../src/slot/checkpoint/freezer.js';
+import type { Group } from '../../src/slot/model/group.js';
+import { Reads } from '../../src/slot/requests/reads.js';
 import type { SlotRequest } from '../../src/slot/requests/request.js';
 import { Requests } from '../../src/slot/requests/requests.js';
 import type { Taken } from '../../src/slot/requests/taken.js';
@@ -30,6 +32,7 @@ export interface Probed {
   readAsked(requests: object, context: number): void;
   readKnown(requests: object, context: number, index: number): void;
   readAtOnce(slot: NodeSlot): void;
+  readRan(slot: NodeSlot, group: Group): void;
 }
 
 let probed: Probed | undefined;
@@ -193,5 +196,10 @@ around(Requests.prototype, 'askFor', (requests: object, [context], call) => {
 
 around(Requests.prototype, 'readIndexKnown', (requests: object, [context, index], call) => {
   probed!.readKnown(requests, context as number, index as number);
+  return call();
+});
+
+around(Reads.prototype, 'repliesTo', (reads, [group], call) => {
+  probed!.readRan(reads['slot'] as NodeSlot, group as Group);
   return call();
 });

@@ -42,10 +42,9 @@ export class QueueWorkload {
   pop(): Command {
     const seconds = WAIT_SECONDS[this.random.below(WAIT_SECONDS.length)]!;
     const dice = this.random.below(8);
-    if (dice < 4) return this.taking('BLPOP', this.queue(), this.queue(), this.queue(), seconds);
-    if (dice === 4) return this.taking('BRPOP', this.queue(), seconds);
-    // Keys of one hash tag: it goes round.
-    if (dice === 5) return this.moving(seconds);
+    if (dice < 2) return this.taking('BLPOP', this.queue(), this.queue(), this.queue(), seconds);
+    if (dice === 2) return this.taking('BRPOP', this.queue(), seconds);
+    if (dice < 6) return this.moving(seconds);
     if (dice === 6) return this.taking('BZPOPMIN', this.ranking(), this.ranking(), seconds);
     return this.taking(
       'BLMPOP',
@@ -106,9 +105,9 @@ export class QueueWorkload {
     };
   }
 
+  /** The two queues may be the same, in one slot, or in different slots. */
   private moving(seconds: string): Command {
-    const queue = this.queue();
-    return { argv: ['BLMOVE', queue, queue, 'LEFT', 'RIGHT', seconds], settle: () => {} };
+    return { argv: ['BLMOVE', this.queue(), this.queue(), 'LEFT', 'RIGHT', seconds], settle: () => {} };
   }
 
   private take(word: string): void {

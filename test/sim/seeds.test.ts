@@ -43,6 +43,7 @@ const MUST_HAVE_MET = [
   'fault diskFull',
   'fault slowDisk',
   'fault membership',
+  'fault misroute',
   'slots split',
   'slots merge',
   'newcomers elected',

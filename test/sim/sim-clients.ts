@@ -70,6 +70,10 @@ export class SimClient {
     return this.waiting.filter(({ argv: [name] }) => name !== ECHO && !name!.endsWith('GET')).length;
   }
 
+  get isBlocked(): boolean {
+    return this.waiting.some(({ argv: [name] }) => /^B[LRZ]/.test(name!));
+  }
+
   get idle(): boolean {
     return this.waiting.length === 0;
   }

@@ -50,6 +50,8 @@ export class RunFailure extends Error {
 }
 
 const HEAL_MS_MAX = 30_000;
+/** The longest timeout of a blocking command, plus the longest request timeout for a request that was lost before the faults ended. */
+const BLOCKED_MS_MAX = 2000 + 5500;
 const REST_MS_MAX = 10_000;
 const READ_ATTEMPTS_MAX = 20;
 const FINAL_CLIENT: ClientSettings = { pipeline: 16, thinkUsMax: 2000 };
@@ -187,6 +189,10 @@ async function randomRun(world: World, options: RunOptions): Promise<number> {
   await scheduler.runUntil(bornUs + scenario.lifeUs);
   commandsMax = workload.made + EXTRA_COMMANDS * Math.max(0, scenario.answersMin - world.answered);
   await healed(world);
+  const waiters = world.clients.filter((client) => client.isBlocked);
+  await world.wait('blocked clients to get their replies', BLOCKED_MS_MAX, () =>
+    waiters.every((client) => !client.isBlocked),
+  );
   await world.wait('the clients to finish', HEAL_MS_MAX, () => world.clients.every((client) => client.ended));
   await goesOn(world, workload);
   await asyncGoesOn(world, quick);
@@ -357,7 +363,7 @@ export async function healed(world: World): Promise<void> {
 export async function inOrder(world: World, workload: Workload): Promise<number> {
   // Of what may expire nothing is left when its time has certainly come.
   await world.scheduler.runUntil(world.scheduler.nowUs + expiryUs(world.scenario) + world.sleptMs * 1000);
-  await readEverything(world, workload, 901);
+  for (const { number } of world.machines) await readEverything(world, workload, 901, number);
   await world.wait('all replicas to be equal', HEAL_MS_MAX, () => world.allEqual());
   await comesToRest(world);
   const before = await compareReplicas(world);
@@ -382,11 +388,12 @@ function expiryUs({ workload, wallOffsetMsMax }: Scenario): number {
   return (workload.ttlMsMax * 1.5 + 3 * wallOffsetMsMax + 500) * 1000;
 }
 
-/** Reads each key through some node until it is answered: now nothing may stand in the way. Resolves with those that there are. */
+/** Reads each key through this machine, or any, until it is answered: now nothing may stand in the way. Resolves with those that there are. */
 async function readEverything(
   world: World,
   workload: Workload,
   purpose: number,
+  machine?: number,
 ): Promise<ReadonlySet<string>> {
   const found = new Set<string>();
   const dice = world.dice(purpose);
@@ -418,7 +425,8 @@ async function readEverything(
   let client: SimClient | undefined;
   await world.wait('every key to be read', HEAL_MS_MAX, () => {
     if (queue.length > 0 && (client === undefined || client.ended)) {
-      client = new SimClient(purpose, 1 + dice.below(world.machines.length), world, dice, FINAL_CLIENT, next);
+      const through = machine ?? 1 + dice.below(world.machines.length);
+      client = new SimClient(purpose + 1000 * (machine ?? 0), through, world, dice, FINAL_CLIENT, next);
       client.start();
     }
     return waiting.size === 0;

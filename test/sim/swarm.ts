@@ -11,7 +11,13 @@ import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import type { CheckpointSettings } from '../../src/slot/checkpoint/checkpoint.js';
 import { type ActivitySettings, type Burst, drawBursts } from './activity.js';
 import { ASYNC_TABLE, type AsyncSettings } from './async-workload.js';
-import { type FaultKind, type PlannedFault, planFaults, planSlotChanges } from './fault-plan.js';
+import {
+  type FaultKind,
+  type PlannedFault,
+  planFaults,
+  planMisrouting,
+  planSlotChanges,
+} from './fault-plan.js';
 import type { QueueSettings } from './queue-workload.js';
 import type { ClientSettings } from './sim-clients.js';
 import type { DiskSettings } from './sim-machine.js';
@@ -154,7 +160,7 @@ export function scenarioOf(seed: number, form: Form = 'long'): Scenario {
       readsHere: random.below(3) === 0,
     })),
     asyncTable: asyncTable(seed, machines),
-    queues: queues(seed, form),
+    queues: queues(seed),
     units: units(seed, form),
     lifeUs,
     bursts,
@@ -176,10 +182,10 @@ function isByRange(seed: number, form: Form): boolean {
   return form === 'short' && seededRandom(seed, 0x4a26e).below(4) === 0;
 }
 
-/** In some worlds, for they take half as long again; not in long ones, which are known by their numbers for what they have found. */
-function queues(seed: number, form: Form): Scenario['queues'] {
+/** Only one world in four has queues, because they make a run half as long again. */
+function queues(seed: number): Scenario['queues'] {
   const random = seededRandom(seed, 0xb10c);
-  if (form === 'long' || random.below(6) !== 0) return undefined;
+  if (random.below(4) !== 0) return undefined;
   return { queues: pick(random, [1, 2, 5]), pushers: 1 + random.below(2), waiters: 1 + random.below(6) };
 }
 
@@ -277,6 +283,7 @@ function faultPlan(
     membership: on(2),
     sleep: world.clocksStandStill ? 4 : 0,
     slots: 0,
+    misroute: 0,
   };
   const plan = {
     count: pick(random, settings.faults),
@@ -294,7 +301,9 @@ function withSlotChanges(
   world: { readonly machines: number; readonly bursts: readonly Burst[]; readonly lifeUs: number },
 ): readonly PlannedFault[] {
   const { machines, bursts, lifeUs } = world;
-  return [...faults, ...planSlotChanges(random, machines, bursts, lifeUs, faults.length + 1)];
+  const changes = planSlotChanges(random, machines, bursts, lifeUs, faults.length + 1);
+  const misrouting = planMisrouting(random, machines, changes, faults.length + changes.length + 1);
+  return [...faults, ...changes, ...misrouting];
 }
 
 function nodeSettings(

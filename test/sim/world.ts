@@ -15,6 +15,7 @@ import { isJoint } from '../../src/raft/membership.js';
 import type { Message } from '../../src/raft/message.js';
 import { type Random, seededRandom } from '../../src/random.js';
 import { createCodec } from '../../src/rpc/codec.js';
+import type { Group } from '../../src/slot/model/group.js';
 import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
 import { decodeEntries, encodeEntries } from '../../src/storage/binlog/record.js';
 import { ASYNC_TABLE } from './async-workload.js';
@@ -291,6 +292,10 @@ export class World {
     this.oracles.reads.answeredAtOnce(slot);
   }
 
+  readRan(slot: NodeSlot, group: Group): void {
+    this.oracles.keyRanges.read(slot.descriptor.groupId, slot.state.range, group);
+  }
+
   readKnown(requests: object, context: number, index: number): void {
     this.oracles.reads.known(requests, context, index);
   }
@@ -317,6 +322,7 @@ export class World {
   private look(owner: Owner | undefined): void {
     if (owner === undefined) return;
     this.oracles.members.look(this.placement.topology);
+    this.oracles.keyRanges.look(this.placement.topology);
     this.carried?.look();
     const machine = this.machines[Math.floor(owner.ownerId / 1000) - 1];
     if (machine?.life === owner) this.oracles.look(owner, machine.node?.replicas.all ?? []);

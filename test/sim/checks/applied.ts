@@ -29,7 +29,7 @@ export class Applied {
   constructor(
     private readonly tell: Tell,
     /** Each command entry once, when somebody applies it first. */
-    private readonly firstApplied: (entry: CommandEntry) => void,
+    private readonly firstApplied: (entry: CommandEntry, groupId: number) => void,
   ) {}
 
   lastApplied(groupId: number): number {
@@ -109,7 +109,7 @@ export class Applied {
     const [first] = entry.groups;
     if (first?.kind === 'step' && first.step.kind === 'split')
       this.splits.set(first.step.newSlot.groupId, timeMs);
-    this.firstApplied(entry);
+    this.firstApplied(entry, groupId);
   }
 
   private countStep(data: Buffer): void {

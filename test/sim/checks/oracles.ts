@@ -1,7 +1,7 @@
 /**
  * What must hold after every step of every replica, seen from outside: after each event, on each message, at each entry applied.
  *
- * Each promise has a file of its own: elections, leases, members, logs, applied, durability, reads, ledger, bounds. What clients see is judged at the end
+ * Each promise has a file of its own: elections, leases, members, key-ranges, logs, applied, durability, reads, ledger, bounds. What clients see is judged at the end
  * (judge.ts, dumps.ts), and that nothing hangs (quiescence.ts). Whatever is asked after each event costs only what is new.
  */
 
@@ -19,6 +19,7 @@ import { Bounds } from './bounds.js';
 import { CutWrites } from './cut-writes.js';
 import { type Disk, Durability } from './durability.js';
 import { Elections } from './elections.js';
+import { KeyRanges } from './key-ranges.js';
 import { Leases } from './leases.js';
 import { Ledger } from './ledger.js';
 import { Logs } from './logs.js';
@@ -51,6 +52,7 @@ export class Oracles {
   private readonly elections: Elections;
   private readonly leases: Leases;
   readonly members: Members;
+  readonly keyRanges: KeyRanges;
   private readonly logs: Logs;
   private readonly applied: Applied;
   private readonly durability: Durability;
@@ -67,7 +69,11 @@ export class Oracles {
     this.members = new Members(tell);
     this.durability = new Durability(tell, disks);
     this.logs = new Logs(tell, this.durability);
-    this.applied = new Applied(tell, (entry) => this.ledger.applied(entry));
+    this.applied = new Applied(tell, (entry, groupId) => {
+      this.ledger.applied(entry);
+      this.keyRanges.applied(groupId, entry);
+    });
+    this.keyRanges = new KeyRanges(tell);
     this.reads = new Reads(tell, (groupId) => this.logs.committedTo(groupId));
     this.bounds = new Bounds(tell, settings);
     this.slotTime = new SlotTime(tell, parts.trueTime);

@@ -1,0 +1,64 @@
+/**
+ * No slot logs, locks or reads a key outside its range.
+ *
+ * The ranges are tracked here independently of the nodes: they start as the table was created, and change with the splits and merges in the logs.
+ */
+import type { Topology } from '../../../src/cluster/topology.js';
+import { stateMachine } from '../../../src/scripting/machine.js';
+import type { CommandEntry } from '../../../src/slot/model/entry.js';
+import { type Group, keysOf } from '../../../src/slot/model/group.js';
+import { intervalOf } from '../../../src/slot/model/layout.js';
+import { hasKey, type Interval, isSame, textOf } from '../../../src/slot/model/position.js';
+import type { Step } from '../../../src/slot/model/steps.js';
+import type { Tell } from './tell.js';
+
+export class KeyRanges {
+  private readonly ranges = new Map<number, Interval>();
+  /** Every topology that PM has published, oldest first. */
+  readonly history: Topology[] = [];
+
+  constructor(private readonly tell: Tell) {}
+
+  look(topology: Topology | undefined): void {
+    if (topology === undefined || topology.epoch === this.history.at(-1)?.epoch) return;
+    this.history.push(topology);
+    for (const table of topology.tables) {
+      if (table.starts !== undefined) continue;
+      for (const [slot, { groupId }] of table.groups.entries())
+        if (!this.ranges.has(groupId)) this.ranges.set(groupId, intervalOf(table, slot));
+    }
+  }
+
+  /** Called once for each entry, when a replica applies it first. */
+  applied(groupId: number, { groups }: CommandEntry): void {
+    for (const group of groups) {
+      this.check(groupId, this.ranges.get(groupId), keysOf(group, stateMachine), 'logged');
+      if (group.kind === 'step') this.follow(groupId, group.step);
+    }
+  }
+
+  /** Called when a replica runs a read. A follower may lag behind a split, so reads are checked against the range that it has applied. */
+  read(groupId: number, range: Interval, group: Group): void {
+    const keys = keysOf(group, stateMachine);
+    // A waiting BLMOVE reads only its source.
+    const isMove = group.kind === 'lone' && group.commands[0]![0]!.toString() === 'BLMOVE';
+    this.check(groupId, range, isMove ? keys.slice(0, 1) : keys, 'read');
+  }
+
+  private check(groupId: number, range: Interval | undefined, keys: readonly Buffer[], did: string): void {
+    const foreign = range && keys.find((key) => !hasKey(range, key));
+    if (foreign !== undefined)
+      this.tell.fail(`group ${groupId} ${did} key ${foreign}, which is outside its range ${textOf(range!)}`);
+  }
+
+  private follow(groupId: number, step: Step): void {
+    const range = this.ranges.get(groupId);
+    if (step.kind === 'initialRange' && !isSame(step.interval, range))
+      this.tell.fail(
+        `group ${groupId} logged the initial range ${textOf(step.interval)}, which is not its own`,
+      );
+    if (step.kind === 'split') this.ranges.set(step.newSlot.groupId, step.newSlot.interval);
+    if (step.kind === 'split' || step.kind === 'merge') this.ranges.set(groupId, step.interval);
+    if (step.kind === 'leave') this.ranges.set(groupId, { from: range!.from, to: range!.from });
+  }
+}
