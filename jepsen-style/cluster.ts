@@ -138,10 +138,15 @@ export class Cluster {
 
   /** Runs an operator's command against this cluster; resolves with whether it was done. */
   async talus(...words: readonly string[]): Promise<boolean> {
+    return (await this.talusOutput(...words)) !== undefined;
+  }
+
+  /** The output of an admin command; undefined if it failed. */
+  async talusOutput(...words: readonly string[]): Promise<string | undefined> {
     const pm = ['--pm', `127.0.0.1:${this.port + PM_PORT_OFFSETS[0]!}`];
     return promisify(execFile)(process.execPath, [this.program, ...words, ...pm]).then(
-      () => true,
-      () => false,
+      ({ stdout }) => stdout,
+      () => undefined,
     );
   }
 

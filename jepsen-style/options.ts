@@ -14,6 +14,7 @@ export const WORKLOADS = [
   'queue',
   'append',
   'bank',
+  'moves',
 ] as const;
 export type WorkloadName = (typeof WORKLOADS)[number];
 
@@ -58,7 +59,7 @@ export class OptionError extends Error {
 
 export const USAGE = `npm run jepsen -- [options]
   --time S              seconds of faults for each workload (60)
-  --workload W          register, set-counter, wake-read, async, queue, append, bank or all
+  --workload W          register, set-counter, wake-read, async, queue, append, bank, moves or all
                         (all: the first two; the third where nodes sleep)
   --nemesis N           kill, sever, pause, block, reset, part, mixed, power or none (kill; none with --against); power needs root
   --strikes N           how many times a leader is struck (as many as the nemesis sees fit)

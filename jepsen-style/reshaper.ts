@@ -6,8 +6,9 @@
  */
 import type { Random } from '../src/random.js';
 import { type Cluster, nodeName } from './cluster.js';
+import { waitUntil } from './processes.js';
 import type { Recorder } from './recorder.js';
-import { type CheckResult, invalid, pass } from './report.js';
+import { type CheckResult, fail, invalid, pass } from './report.js';
 
 /** For one change; what takes longer goes on while the next one is asked for. */
 const CHANGE_S_MAX = 40;
@@ -15,6 +16,8 @@ const CHANGE_S_MAX = 40;
 const GROWTH_MAX = 3;
 /** A change of slots takes some seconds, longer under faults. */
 const CHANGE_MS_USUAL = 20_000;
+const END_MS_MAX = 120_000;
+const END_POLL_MS = 1000;
 
 type Change = readonly [what: 'slots' | 'move' | 'lead', ...words: string[]];
 
@@ -37,6 +40,19 @@ export class Reshaper {
       this.recorder.fault(isDone ? 'changed' : 'not changed', words.join(' '));
       if (isDone) this.done.set(what, (this.done.get(what) ?? 0) + 1);
     }
+  }
+
+  /** Once the faults have ended, every split, merge and move that was started must end. */
+  async checkOperationsEnd(): Promise<CheckResult> {
+    let running: readonly object[] | undefined;
+    const haveEnded = async (): Promise<boolean> => {
+      const output = await this.cluster.talusOutput('operation', 'list', '--json');
+      const operations: { readonly state: string }[] | undefined = output && JSON.parse(output);
+      running = operations?.filter(({ state }) => state === 'running');
+      return running?.length === 0;
+    };
+    if (await waitUntil(haveEnded, END_MS_MAX, END_POLL_MS)) return pass('operations', 'all have ended');
+    return fail('operations', `still running ${END_MS_MAX} ms after the faults: ${JSON.stringify(running)}`);
   }
 
   judge(timeMs: number): CheckResult {

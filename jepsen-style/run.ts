@@ -24,6 +24,7 @@ import { StaleReadProxy } from './stale-read-proxy.js';
 import { AppendWorkload } from './workloads/append.js';
 import { AsyncWorkload } from './workloads/async.js';
 import { BankWorkload } from './workloads/bank.js';
+import { MovesWorkload } from './workloads/moves.js';
 import { QueueWorkload } from './workloads/queue.js';
 import { RegisterWorkload } from './workloads/register.js';
 import { SetCounterWorkload } from './workloads/set-counter.js';
@@ -48,6 +49,7 @@ export function newWorkload(name: WorkloadName): Workload {
   if (name === 'queue') return new QueueWorkload();
   if (name === 'append') return new AppendWorkload();
   if (name === 'bank') return new BankWorkload();
+  if (name === 'moves') return new MovesWorkload();
   return name === 'register' ? new RegisterWorkload() : new SetCounterWorkload();
 }
 
@@ -140,12 +142,14 @@ export class Run {
     if (recorder.counts.unknown > 0) await sleep(SETTLE_MS);
     lag.disable();
     this.printCounts(recorder, Math.round(lag.max / 1e6));
+    const ended = await reshaper?.checkOperationsEnd();
     const back = await readBack(context, this.workload.keys());
     const concluded = (await this.workload.conclude?.(context)) ?? [];
     return [
       problem === undefined ? pass('recovery', 'every node came back') : fail('recovery', problem),
       back,
       ...concluded,
+      ...(ended === undefined ? [] : [ended]),
       ...(reshaper === undefined ? [] : [reshaper.judge(this.options.timeMs)]),
     ];
   }
