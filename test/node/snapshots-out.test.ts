@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Snapshots } from '../../src/node/replicas/snapshots.js';
 import { Checkpointer } from '../../src/slot/checkpoint/checkpoint.js';
+import { PartedEngine } from '../../src/slot/engine/parted-engine.js';
 import type { Slot } from '../../src/slot/slot.js';
 import { decodeSnapshotMessage, encodeSnapshotAck, type SnapshotAck } from '../../src/slot/snapshot/codec.js';
 import { LogTail } from '../../src/slot/snapshot/log-tail.js';
@@ -45,7 +46,7 @@ function leaderOf(
 ): { clock: VirtualClock; snapshots: Snapshots<string>; begun: readonly Begun[] } {
   const clock = new VirtualClock();
   const { env } = clock.env(1);
-  const engine = new MemoryEngine();
+  const engine = new PartedEngine(new MemoryEngine());
   const fail = (why: unknown): void => assert.fail(String(why));
   const begun: Begun[] = [];
   const snapshots = new Snapshots<string>({

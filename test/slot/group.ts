@@ -9,6 +9,7 @@ import { Snapshots } from '../../src/node/replicas/snapshots.js';
 import type { Message } from '../../src/raft/message.js';
 import type { Lane } from '../../src/rpc/transport.js';
 import { Checkpointer } from '../../src/slot/checkpoint/checkpoint.js';
+import { PartedEngine } from '../../src/slot/engine/parted-engine.js';
 import { stepGroup } from '../../src/slot/model/group.js';
 import type { UnitStep } from '../../src/slot/model/steps.js';
 import { Pump } from '../../src/slot/pump.js';
@@ -174,7 +175,7 @@ export interface Member {
   readonly pump: Pump<string>;
   readonly binlog: HandBinlog;
   readonly checkpointer: Checkpointer;
-  readonly engine: MemoryEngine;
+  readonly engine: PartedEngine;
   readonly snapshots: Snapshots<string>;
   /** What it did, in order: appends, durability, messages by kind, entries applied. */
   readonly events: string[];
@@ -283,7 +284,7 @@ export class Group {
     const gauges = { diskLow: false, applyHeld: false, isUncommittedFull: false };
     const event = (what: string): void => void events.push(what);
     const binlog = new HandBinlog(event);
-    const engine = new MemoryEngine();
+    const engine = new PartedEngine(new MemoryEngine());
     const stop = (why: unknown): void => void fatal.push(String(why));
     const pump = new Pump<string>(env, binlog, 10, stop, () => {});
     const checkpointer = new Checkpointer(env, engine, CHECKPOINT, 0, stop);

@@ -2,11 +2,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readStoredStates } from '../../src/slot/checkpoint/states.js';
+import { keyWithoutState, stateRange } from '../../src/slot/model/keys.js';
 import {
   decodeSnapshotAck,
   decodeSnapshotMessage,
   encodeSnapshotAck,
 } from '../../src/slot/snapshot/codec.js';
+import { allRows } from '../../src/storage/engine/rows.js';
 import { Group, type Member, SETTINGS, SNAPSHOT } from './group.js';
 
 /** Every entry goes as soon as it is in the engine. */
@@ -134,6 +136,43 @@ test('chunks, answers and ends may get lost: the transfer falls silent, and anot
     assert.deepEqual([...unnamed.keys()], [], `${kind}: rows of a failed transfer stay`);
     assert.equal(byReplica.size, 1);
   }
+});
+
+test('a snapshot holds the rows of its own index although checkpoints change them during the transfer', async () => {
+  const group = new Group(3, SHORT_LOG, { ...SNAPSHOT, bytesPerSecond: 500 });
+  const { leader, late } = await lagging(group);
+  const { stateId, meta } = leader.slot.stored!;
+  const rowsOf = async ({ engine }: Member, id: number): Promise<unknown[]> =>
+    (await group.clock.settle(allRows(engine, stateRange(id)))).map(([key, value]) => [
+      keyWithoutState(key),
+      value,
+    ]);
+  const expected = await rowsOf(leader, stateId);
+  let isHeldBack = true;
+  // The sender has opened its view when it sends `begin`, and reads no row before the answer.
+  const held: (() => void)[] = [];
+  group.losesSnapshot = (_from, _to, lane, message) => {
+    if (lane === 'snapshot' || !isHeldBack) return false;
+    held.push(() => leader.snapshots.onAck(message));
+    return true;
+  };
+  group.heal();
+  while (held.length === 0) await group.clock.pass(10);
+  await write(group, leader, 18, 24);
+  group.ask(leader, 'write', 'set k1 changed');
+  group.ask(leader, 'write', 'del k2');
+  await group.clock.pass(20);
+  await group.clock.settle(leader.checkpointer.round());
+  assert.ok(leader.slot.stored!.meta.appliedIndex > meta.appliedIndex);
+  isHeldBack = false;
+  for (const deliver of held) deliver();
+  while (installs(late) === 0) await group.clock.pass(10);
+  assert.deepEqual(await rowsOf(late, late.slot.stored!.stateId), expected);
+  await group.clock.pass(1000);
+  assertSame(group);
+  await group.clock.settle(leader.checkpointer.round());
+  const { unnamed } = await readStoredStates(leader.engine);
+  assert.deepEqual([...unnamed.keys()], [], 'the undo rows are cleared');
 });
 
 test('a new leader in the middle of it: the old transfer ends, the new leader sends its own', async () => {

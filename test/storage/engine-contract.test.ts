@@ -147,20 +147,29 @@ for (const [name, withEngine] of [
       );
     }));
 
-  test(`${name}: an iterator sees the store as it was when it was made`, () =>
-    withEngine(async ({ engine }) => {
-      await engine.write([put('a', 'old'), put('b', 'old')], synced);
-      const iterator = engine.iterate({ from: Buffer.from('a'), to: Buffer.from('z') });
-      await engine.write([put('a', 'new'), remove('b'), put('c', 'new')], synced);
-      const pairs = await nextRows(iterator, 10, (key, value) => [key, value]);
-      assert.deepEqual(
-        pairs.map(([key, value]) => `${key}=${value}`),
-        ['a=old', 'b=old'],
-      );
-      assert.deepEqual(await iterator.next(10), []);
-      assert.deepEqual(await iterator.next(10), [], 'the end stays the end');
-      await iterator.close();
-    }));
+  for (const isBackwards of [false, true]) {
+    test(`${name}: an iterator resumes after its last key and sees later writes${isBackwards ? ', backwards' : ''}`, () =>
+      withEngine(async ({ engine }) => {
+        const [a, b, c, d, e] = (isBackwards ? 'edcba' : 'abcde').split('') as [
+          string,
+          string,
+          string,
+          string,
+          string,
+        ];
+        await engine.write([put(b, 'old'), put(c, 'old'), put(d, 'old')], synced);
+        const range = { from: Buffer.from('a'), to: Buffer.from('z') };
+        const iterator = engine.iterate(isBackwards ? { ...range, isBackwards } : range);
+        const next = (count: number): Promise<string[]> =>
+          nextRows(iterator, count, (key, value) => `${key}=${value}`);
+        assert.deepEqual(await next(1), [`${b}=old`]);
+        await engine.write([put(a, 'new'), put(b, 'new'), put(c, 'new'), remove(d), put(e, 'new')], synced);
+        assert.deepEqual(await next(10), [`${c}=new`, `${e}=new`]);
+        await engine.write([put(isBackwards ? 'a' : 'y', 'late')], synced);
+        assert.deepEqual(await iterator.next(10), [], 'the end stays the end');
+        await iterator.close();
+      }));
+  }
 
   test(`${name}: an empty batch is allowed and an empty range is empty`, () =>
     withEngine(async ({ engine }) => {

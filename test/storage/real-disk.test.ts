@@ -3,6 +3,7 @@
  * what happens. Needs root; without it skipped.
  */
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,6 +16,7 @@ import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import { openSteadyEngine } from '../../src/storage/engine/steady-engine.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
 import { systemEnv } from '../../src/system-env.js';
+import { putRow, rowKey, SYNCED } from './level-folders.js';
 import { append, descriptor, entry, open } from './log-model.js';
 
 const skip = whyNoDisks() ?? false;
@@ -126,4 +128,38 @@ test('LevelDB on a full ext4 answers reads, and takes what waited when it is emp
     for (let i = 0; i < 90; i++) assert.deepEqual(await again.get(key(i)), value(i));
     await again.close();
   }),
+);
+
+test(
+  'a compaction that fills the disk gives its space back, and writes resume',
+  { skip, timeout: 120_000 },
+  () =>
+    onSmallDisk(64, async (folder) => {
+      const files = nodeFiles(folder);
+      const openLevel = () => openLevelEngine(join(folder, 'engine'), { writeBufferBytes: 64 * MIB });
+      const rows = Array.from({ length: 22 }, (_, row) => putRow(row, randomBytes(MIB)));
+      const first = await openLevel();
+      await first.write(rows, SYNCED);
+      await first.close();
+      let openings = 0;
+      const engine = await openSteadyEngine({
+        env: systemEnv(silentLog),
+        open: () => {
+          openings++;
+          return openLevel();
+        },
+        freeBytes: () => files.freeBytes(),
+        roomBytes: 16 * MIB,
+      });
+      // The remaining space is enough to start the compaction, and too little for its output.
+      writeFileSync(join(folder, BALLAST), Buffer.alloc((await files.freeBytes()) - 17 * MIB, 1));
+      await engine.write([{ kind: 'delete', key: rowKey(0) }], SYNCED);
+      assert.equal(await engine.reclaimSpace!('deleted'), false);
+      await engine.write([putRow(0, Buffer.from('again'))], SYNCED);
+      assert.equal(openings, 2, 'the compaction failed, and the engine was reopened');
+      assert.equal(String(await engine.get(rowKey(0))), 'again');
+      assert.equal((await engine.get(rowKey(21)))?.length, MIB);
+      assert.ok((await files.freeBytes()) >= 16 * MIB);
+      await engine.close();
+    }),
 );

@@ -57,8 +57,17 @@ export function engineOf(
   const warnOf = (what: string) => (why: unknown) => env.log.warn(what, { why: String(why) });
   const unmap = (): Promise<void> =>
     useUpMaps(aside).catch(warnOf('tables of the engine are mapped into memory'));
+  const onRepaired = (rows: number): void =>
+    env.log.info('rewrote engine rows that an earlier release may have left at risk of stale reads', {
+      rows,
+    });
   const open = async (suspect: boolean): Promise<Engine> => {
-    const { engine, unchecked } = await openEngineFolder(path, { ...options, onLargeTables: unmap, suspect });
+    const { engine, unchecked } = await openEngineFolder(path, {
+      ...options,
+      onLargeTables: unmap,
+      onRepaired,
+      suspect,
+    });
     void scrub(unchecked).catch((why) => {
       if (isDamage(why)) env.log.error('the engine is damaged', { damage: why.message });
       fatal(why);

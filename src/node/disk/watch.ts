@@ -1,9 +1,9 @@
 /**
  * Samples the disk's free space, and relieves a disk that is nearly full.
  *
- * The log is always purged. When the disk is low, everything is checkpointed, so that more of the log can be purged; the peers are informed; and
- * leaderships move to members on nodes with more space. This ends when there is space again. Nothing here waits for the disk: purges and checkpoints
- * run beside the samples.
+ * The log is always purged. When the disk is low, everything is checkpointed, so that more of the log can be purged; deleted rows are compacted away;
+ * the peers are informed; and leaderships move to members on nodes with more space. This ends when there is space again.
+ * Nothing here waits for the disk: purges and checkpoints run beside the samples.
  */
 
 import type { TransferOrder } from '../../cluster/topology.js';
@@ -22,7 +22,7 @@ export interface DiskWatchParts {
   readonly env: Env;
   readonly binlog: Pick<Binlog, 'purge' | 'sampleSpace' | 'sampleAfterMs'>;
   readonly replicas: Pick<Replicas, 'all' | 'get' | 'diskPressure'>;
-  readonly checkpointer: Pick<Checkpointer, 'round'>;
+  readonly checkpointer: Pick<Checkpointer, 'round' | 'setDiskLow'>;
   readonly node: {
     isReachable(nodeId: NodeId): boolean;
     topology(): { desired(groupId: number): readonly MemberId[] | undefined };
@@ -91,6 +91,7 @@ export class DiskWatch {
     const space = await binlog.sampleSpace();
     if (this.closed) return;
     this.changed(space);
+    this.parts.checkpointer.setDiskLow(space !== AMPLE);
     void binlog.purge().catch(fatal);
     if (space !== AMPLE) this.makeRoom();
     this.timer = env.after(binlog.sampleAfterMs, () => void this.sample());

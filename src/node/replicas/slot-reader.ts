@@ -17,12 +17,12 @@ import { Throttle } from '../../slot/snapshot/throttle.js';
 import { encodeMeta } from '../../slot/state/record.js';
 import type { Binlog, BinlogEntry } from '../../storage/binlog/binlog.js';
 import { encodeEntries } from '../../storage/binlog/record.js';
-import type { Engine } from '../../storage/engine/engine.js';
+import type { ViewableEngine } from '../../storage/engine/read-view.js';
 import type { NodeSlot } from '../world/node-slot.js';
 
 /** The parts of the node that are used here. */
 export interface SlotReaderHost {
-  readonly engine: Engine;
+  readonly engine: ViewableEngine;
   readonly binlog: Binlog;
   readonly checkpointer: Checkpointer;
   readonly settings: { readonly snapshot: { readonly chunkBytes: number; readonly bytesPerSecond: number } };

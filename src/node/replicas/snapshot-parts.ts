@@ -4,11 +4,11 @@ import type { NodeId, PeerTransport } from '../../rpc/transport.js';
 import type { Checkpointer } from '../../slot/checkpoint/checkpoint.js';
 import type { Slot } from '../../slot/slot.js';
 import type { SnapshotSettings } from '../../slot/snapshot/sender.js';
-import type { Engine } from '../../storage/engine/engine.js';
+import type { ViewableEngine } from '../../storage/engine/read-view.js';
 
 export interface SnapshotsParts<R> {
   readonly env: Env;
-  readonly engine: Engine;
+  readonly engine: ViewableEngine;
   readonly checkpointer: Checkpointer;
   readonly settings: SnapshotSettings;
   readonly slotOf: (groupId: number) => Slot<R> | undefined;

@@ -11,9 +11,12 @@
  * share a batch up to `checkpointBytesMax`; a slot with more gets a batch of its own, and its new pages are written before it (batch.ts).
  *
  * A *round* checkpoints all slots, and then does some *clearing*: it deletes abandoned states (garbage.ts) and unused pages (reclaim.ts).
+ * If the disk is low, it finally has the engine return the space of deleted rows (space.ts).
  */
+import { u32 } from '../../bytes.js';
 import { type Env, nextTurn, pause, type Timer } from '../../env.js';
 import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
+import type { UndoSpace } from '../../storage/engine/read-view.js';
 import { EngineReopened } from '../../storage/engine/steady-engine.js';
 import { nodeKey } from '../model/keys.js';
 import type { StateMeta } from '../state/record.js';
@@ -21,6 +24,7 @@ import type { FrozenState } from '../state/state.js';
 import { type FrozenReplica, isLarge, RootSwitch, writeAhead } from './batch.js';
 import { Garbage } from './garbage.js';
 import { type Reclaimable, Reclaimer } from './reclaim.js';
+import { SpaceReclaimer } from './space.js';
 import { StateIds } from './state-ids.js';
 
 /** When checkpoints are written, and how much may wait for them. */
@@ -54,6 +58,10 @@ export interface Checkpointed {
 
 /** Steps of clearing in one round, for abandoned states and for large keys each: checkpoints must not wait for long. */
 export const CLEARED_STEPS_MAX = 50;
+/** While the disk is low, clearing is urgent: a round takes this many steps, without pauses. */
+const LOW_DISK_STEPS_MAX = 500;
+/** While the disk is low, a view expires when its undo rows exceed this size. A stalled backup must not keep deleted data on the disk. */
+const LOW_DISK_UNDO_BYTES_MAX = 16 * 1024 * 1024;
 /** After missing this many rounds in a row, a slot is frozen as soon as it is between two entries. */
 const REFUSED_MAX = 3;
 /** `mustWait` sums the node's dirty bytes once in this many calls, plus one for every four slots. */
@@ -87,9 +95,10 @@ export class Checkpointer {
   private clearedSteps = 0;
   private readonly reclaimer: Reclaimer;
   private readonly garbage: Garbage;
+  private readonly space: SpaceReclaimer;
   /** Slots that could not be frozen in this round, each with the number of rounds in a row that it has missed. */
   private refused = new Map<Checkpointed, number>();
-  /** States that arriving snapshots are written to: garbage that must not be cleared. */
+  /** State ids that hold arriving snapshots or the undo rows of views: garbage that must not be cleared. */
   private readonly reserved = new Set<number>();
   /** True while all slots together have more dirty than `dirtyBytesMax`, apart from what waits for commits: none may apply more. */
   private isNodeFull = false;
@@ -108,6 +117,7 @@ export class Checkpointer {
     this.reclaimer = new Reclaimer(engine);
     this.garbage = new Garbage(engine, this.reserved);
     this.ids = new StateIds(lastStateId);
+    this.space = new SpaceReclaimer(env, engine);
   }
 
   /** Starts the rounds. The first comes at a random time within the interval, so that nodes that start together don't always write together. */
@@ -160,6 +170,25 @@ export class Checkpointer {
   /** Releases the id: the state is in use by now, or garbage like any other. */
   releaseState(stateId: number): void {
     this.reserved.delete(stateId);
+  }
+
+  /**
+   * Reserves a state id for the undo rows of a view. They are cleared like any garbage, once the view is closed or after a crash.
+   * Open the view within `exclusive`, when no checkpoint is in flight, or else release the space.
+   */
+  async reserveUndoSpace(): Promise<UndoSpace> {
+    const stateId = await this.reserveState();
+    return {
+      prefix: u32(stateId),
+      mayHold: (bytes) => !this.space.isDiskLow || bytes <= LOW_DISK_UNDO_BYTES_MAX,
+      yieldTurn: () => nextTurn(this.env),
+      release: () => this.releaseState(stateId),
+    };
+  }
+
+  /** Reports each sample of the disk's free space. */
+  setDiskLow(isLow: boolean): void {
+    this.space.setDiskLow(isLow);
   }
 
   /** Runs work during which no round of checkpoints may run, nor other work of this kind. */
@@ -270,6 +299,7 @@ export class Checkpointer {
       this.clearedSteps = 0;
       const states = [...this.slots].map(({ state }) => state);
       await this.reclaimer.round(states, () => this.takeStep());
+      if (!this.closed) await this.space.round(() => !this.hasUrgentWork);
     } catch (why) {
       // The disk was full meanwhile. The next round writes the rest.
       if (!(why instanceof EngineReopened)) throw why;
@@ -329,7 +359,7 @@ export class Checkpointer {
 
   /** Whether the round may take one more step of clearing. Pauses first: clearing is not urgent, and clients need the processor. */
   private async takeStep(): Promise<boolean> {
-    const { clearingRestMs } = this.settings;
+    const clearingRestMs = this.space.isDiskLow ? 0 : this.settings.clearingRestMs;
     if (this.clearedSteps > 0 && clearingRestMs > 0 && this.mayClear) await pause(this.env, clearingRestMs);
     const { mayClear } = this;
     if (mayClear) this.clearedSteps++;
@@ -337,9 +367,12 @@ export class Checkpointer {
   }
 
   private get mayClear(): boolean {
-    const { clearedSteps: steps, closed, queued, dirtyBytes, settings } = this;
-    if (steps === 0) return true;
-    const hasUrgentWork = closed || queued > 0 || dirtyBytes > settings.dirtyBytesTarget;
-    return steps < CLEARED_STEPS_MAX && !hasUrgentWork && this.fullSlots().length === 0;
+    const stepsMax = this.space.isDiskLow ? LOW_DISK_STEPS_MAX : CLEARED_STEPS_MAX;
+    return this.clearedSteps === 0 || (this.clearedSteps < stepsMax && !this.hasUrgentWork);
+  }
+
+  private get hasUrgentWork(): boolean {
+    const { closed, queued, dirtyBytes, settings } = this;
+    return closed || queued > 0 || dirtyBytes > settings.dirtyBytesTarget || this.fullSlots().length > 0;
   }
 }

@@ -20,8 +20,10 @@ import type {
   EngineIterator,
   EngineRange,
   EngineWrite,
+  ReclaimScope,
   WriteOptions,
 } from '../../storage/engine/engine.js';
+import { ReadViews, type UndoSpace, type ViewableEngine } from '../../storage/engine/read-view.js';
 import { allRows } from '../../storage/engine/rows.js';
 import { PARTED_ROWS } from '../../storage/engine/sealed-engine.js';
 import {
@@ -55,15 +57,19 @@ const RECLAIMS = 0x9000;
 const OWN = 0xa000;
 const END = 0x10000;
 
-export class PartedEngine implements Engine {
+export class PartedEngine implements ViewableEngine {
   /** States whose parts are deleted. Until the next handover they can still be read: a slot uses its old state until it has the new one. */
   private readonly left = new Set<number>();
+  /** Views track the keys under which rows are stored, so a view stays valid when a split or a merge hands its rows to another state. */
+  private readonly views: ReadViews;
 
   /** `parted` are the parts that `open` has found. */
   constructor(
     private readonly engine: Engine,
     private readonly parted = new Map<number, readonly StatePart[]>(),
-  ) {}
+  ) {
+    this.views = new ReadViews(engine);
+  }
 
   static async open(engine: Engine): Promise<PartedEngine> {
     const rows = await allRows(engine, nodeAreaRange('parts'));
@@ -95,18 +101,28 @@ export class PartedEngine implements Engine {
   }
 
   async write(batch: EngineBatch, options: WriteOptions): Promise<void> {
-    if (this.parted.size === 0) return this.engine.write(batch, options);
+    if (this.parted.size === 0) return this.views.write(batch, options);
     const placed = new PlacedBatch(batch, this.placed);
-    await this.engine.write(placed, options);
+    await this.views.write(placed, options);
     for (const stateId of placed.left) this.left.add(stateId);
   }
 
   iterate(range: EngineRange): EngineIterator {
+    return this.iterateParts(this.engine, range);
+  }
+
+  openView(range: EngineRange, undo: UndoSpace): EngineIterator {
+    const view = this.views.open(undo);
+    const rows = this.iterateParts(view, range);
+    return { next: (count) => rows.next(count), close: async () => view.close() };
+  }
+
+  private iterateParts(source: Pick<Engine, 'iterate'>, range: EngineRange): EngineIterator {
     const stateId = range.from.readUInt32BE();
     const parts = this.parted.get(stateId);
-    if (parts === undefined) return this.engine.iterate(range);
+    if (parts === undefined) return source.iterate(range);
     const sources = sourcesOf(stateId, parts, range);
-    return new RowsInOrder(this.engine, range.isBackwards ? sources.reverse() : sources, (key) =>
+    return new RowsInOrder(source, range.isBackwards ? sources.reverse() : sources, (key) =>
       withState(key, stateId),
     );
   }
@@ -121,6 +137,10 @@ export class PartedEngine implements Engine {
         : sourcesOf(stateId, parts, range).flatMap((source) => ('keeps' in source ? [] : source.ranges));
     const sizes = await Promise.all(ranges.map((one) => engine.sizeOf?.(one) ?? 0));
     return sizes.reduce((sum, size) => sum + size, 0);
+  }
+
+  async reclaimSpace(scope: ReclaimScope): Promise<boolean> {
+    return (await this.engine.reclaimSpace?.(scope)) ?? false;
   }
 
   stopWaiting(): void {

@@ -14,12 +14,12 @@ type Row = readonly [key: Buffer, value: Buffer];
 const STEP_ROWS = 100;
 
 export class RowsInOrder implements EngineIterator {
-  /** All iterators are made at once, so that they show the same moment. */
+  /** All iterators are made at once, because a view must know all of its ranges before the next write. */
   private readonly sources: readonly SourceRows[];
   private at = 0;
 
   constructor(
-    engine: Engine,
+    engine: Pick<Engine, 'iterate'>,
     sources: readonly Source[],
     private readonly named: (key: Buffer) => Buffer,
   ) {
@@ -44,7 +44,7 @@ class SourceRows {
 
   private readonly isBackwards: boolean;
 
-  constructor(engine: Engine, { ranges, keeps }: Source) {
+  constructor(engine: Pick<Engine, 'iterate'>, { ranges, keeps }: Source) {
     this.cursors = ranges.map((range, i) => new Cursor(engine.iterate(range), keeps?.[i]));
     this.isBackwards = ranges[0]?.isBackwards === true;
   }

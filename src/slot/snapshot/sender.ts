@@ -1,9 +1,9 @@
 /**
- * Sends one snapshot to one member: the stored state, read through one iterator while the leader goes on.
+ * Sends one snapshot to one member: the stored state, read through a point-in-time view while the leader keeps working.
  *
- * What the engine holds of a slot is its state after exactly the entries that its meta names (checkpoint.ts), and an iterator
- * sees the engine as it was when it was made. So nothing is copied and nothing stops. The view is opened between two rounds of
- * checkpoints: then meta and rows are of one moment, and a state left behind by FLUSHALL is not yet being cleared.
+ * The engine holds a slot's state after exactly the entries that its meta names (checkpoint.ts). The view is opened between two rounds of
+ * checkpoints, so meta and rows belong to the same moment. Later checkpoints save the old values of the rows that the transfer has not reached
+ * yet (storage/engine/read-view.ts).
  *
  * Chunks go out ahead of their acknowledgements within a window, at the node's pace. The transfer ends when the member reports the
  * installation, refuses, or is silent for too long; or when it is of no use any more: another term, another leader, a
@@ -12,8 +12,8 @@
 import { invariant } from '../../assert.js';
 import type { Env, Timer } from '../../env.js';
 import type { MemberId } from '../../raft/message.js';
-import type { Engine, EngineIterator } from '../../storage/engine/engine.js';
-import { EngineReopened } from '../../storage/engine/steady-engine.js';
+import type { EngineIterator } from '../../storage/engine/engine.js';
+import { type ViewableEngine, ViewExpired } from '../../storage/engine/read-view.js';
 import type { Checkpointer } from '../checkpoint/checkpoint.js';
 import type { StoredState } from '../checkpoint/states.js';
 import { keyWithoutState, metaKey, stateRange } from '../model/keys.js';
@@ -62,7 +62,7 @@ export interface SnapshotSenderParts {
 }
 
 /** Rows taken from the engine at once; it takes fewer where they are large. */
-const ROWS_A_PAGE = 200;
+const ROWS_A_PAGE = 1000;
 /** A full lane is tried again after this. */
 const LANE_FULL_MS = 10;
 
@@ -94,7 +94,7 @@ export class SnapshotSender {
       await this.transfer(view);
       return true;
     } catch (thrown) {
-      if (thrown instanceof EngineReopened) this.cancel(thrown.message);
+      if (thrown instanceof ViewExpired) this.cancel(thrown.message);
       else if (!(thrown instanceof Ended)) throw thrown;
       this.parts.send({ kind: 'cancel', transferId: this.parts.transferId });
       return false;
@@ -202,14 +202,16 @@ export class SnapshotSender {
 
 /** Opens the slot's last checkpoint for reading. undefined when the slot has none, and can't get one now. */
 export async function openSnapshotView(
-  engine: Engine,
+  engine: ViewableEngine,
   checkpointer: Checkpointer,
   slot: { readonly stored: StoredState | undefined },
 ): Promise<SnapshotView | undefined> {
   if (slot.stored === undefined) await checkpointer.round();
+  const undo = await checkpointer.reserveUndoSpace();
   return checkpointer.exclusive(async () => {
     const { stored } = slot;
-    return stored && { ...stored, rows: engine.iterate(stateRange(stored.stateId)) };
+    if (stored === undefined) undo.release();
+    return stored && { ...stored, rows: engine.openView(stateRange(stored.stateId), undo) };
   });
 }
 

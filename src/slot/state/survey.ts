@@ -5,7 +5,8 @@
  * state was written and nothing has changed yet (checkpoint.ts, writeAlone). It also finds keys whose pages lie on the other side of the split point:
  * a renamed key's pages stay at its old position. Such pages must be copied first, because a split hands pages over by their position.
  */
-import type { Engine, EngineIterator } from '../../storage/engine/engine.js';
+import type { EngineIterator } from '../../storage/engine/engine.js';
+import { type UndoSpace, type ViewableEngine, ViewExpired } from '../../storage/engine/read-view.js';
 import { nameOf, parseRecordKey, recordRangeEnd, recordRangeStart } from '../model/keys.js';
 import { isBefore, isByName, type Position } from '../model/position.js';
 import { type CachedRecord, generationOf, type KeptRecord, placedHash14 } from './cached-record.js';
@@ -28,9 +29,9 @@ export class Survey {
   /** `at` is the first position that goes to the new slot. */
   constructor(readonly at: Position) {}
 
-  /** Begins the walk over what the engine holds now. */
-  open(engine: Engine, stateId: number): void {
-    this.rows = engine.iterate({ from: recordRangeStart(stateId, 0), to: recordRangeEnd(stateId) });
+  /** Opens a view of the records as they are now. `changed` counts later changes, so the walk must not see them too. */
+  open(engine: ViewableEngine, stateId: number, undo: UndoSpace): void {
+    this.rows = engine.openView({ from: recordRangeStart(stateId, 0), to: recordRangeEnd(stateId) }, undo);
   }
 
   end(): void {
@@ -48,6 +49,9 @@ export class Survey {
         await pause();
       }
       return false;
+    } catch (why) {
+      if (why instanceof ViewExpired) return false;
+      throw why;
     } finally {
       await cursor.close();
     }

@@ -8,7 +8,9 @@
  * - What was written, synced or not, survives the death of the process alone; a batch under way then is there whole or not at all.
  * - What an engine holds when it is opened is durable from then on, whoever wrote it and synced or not: else a batch that was under way
  *   at the death of one process would be believed by the next, and lost to a power cut after that.
- * - An iterator sees the store as it was when the iterator was made.
+ * - One `getMany` and one step of an iterator each see a single moment, which includes every write that had resolved before the call.
+ * - An iterator is NOT a point in time: each step resumes after the last key and may see later writes. It returns each key at most once and in
+ *   order, and returns every row that exists unchanged throughout. A reader that needs one point in time opens a view (read-view.ts).
  * - A rejected write is final: the caller stops the process. But for one that asked to be rejected where the disk is full.
  */
 export interface Engine {
@@ -20,10 +22,18 @@ export interface Engine {
   iterate(range: EngineRange): EngineIterator;
   /** Bytes that the range takes, about; what was written lately may be missing. */
   readonly sizeOf?: (range: EngineRange) => Promise<number>;
+  /** Compacts one slice of the ranges where rows were deleted, which returns their disk space. Resolves with false if there is nothing to do. */
+  readonly reclaimSpace?: (scope: ReclaimScope) => Promise<boolean>;
   /** The process stops: writes that wait for room, now and later, are rejected with DiskFull. */
   readonly stopWaiting?: () => void;
   close(): Promise<void>;
 }
+
+/**
+ * `scheduled` continues the work that earlier calls have scheduled. `deleted` first schedules all ranges where rows were deleted since the
+ * engine was opened. `all` also schedules the whole store, for deletions that happened before.
+ */
+export type ReclaimScope = 'scheduled' | 'deleted' | 'all';
 
 export interface WriteOptions {
   readonly sync: boolean;

@@ -10,8 +10,12 @@ import { maxOf } from '../../lists.js';
 import { syncFolder } from '../../sync-folder.js';
 import { DamageError, isDamage } from '../damage.js';
 import type { Engine } from './engine.js';
-import { checkLevelFolder, checkTableFile, tableBytes } from './level-check.js';
+import { checkTableFile, inspectLevelFolder, tableBytes } from './level-check.js';
 import { type LevelEngineOptions, MAPPED_BYTES_MAX, openLevelEngine } from './level-engine.js';
+import { LOG_FILE_BYTES_MAX } from './level-files.js';
+import { isLevelHeld } from './level-lock.js';
+import { rewriteManifest } from './level-manifest.js';
+import { findSuspectKeys } from './level-repair.js';
 
 /** Up to this much every block of every table is looked at before the engine opens: a fraction of a second. */
 const CHECKED_AT_START_BYTES = 256 * 1024 * 1024;
@@ -23,13 +27,18 @@ export async function openEngineFolder(
 ): Promise<{ readonly engine: Engine; readonly unchecked: readonly string[] }> {
   const bytes = await tableBytes(path);
   const all = options.suspect === true || bytes <= CHECKED_AT_START_BYTES;
-  const tables = await checkLevelFolder(path, { tables: all });
+  const { tables, manifest } = await inspectLevelFolder(path, { tables: all });
   const unchecked = all ? [] : tables;
   // Before any of them is opened; and once.
   const areLarge = bytes > MAPPED_BYTES_MAX;
   if (areLarge) await options.onLargeTables?.();
   try {
-    const engine = await openLevelEngine(path, areLarge ? { ...options, onLargeTables: undefined } : options);
+    const isOversized =
+      manifest !== undefined && manifest.fileBytes > (options.logFileBytesMax ?? LOG_FILE_BYTES_MAX);
+    if (isOversized && !(await isLevelHeld(path))) await rewriteManifest(manifest);
+    const suspectKeys = manifest === undefined ? [] : await findSuspectKeys(path, manifest);
+    const onLargeTables = areLarge ? undefined : options.onLargeTables;
+    const engine = await openLevelEngine(path, { ...options, onLargeTables, suspectKeys });
     return { engine, unchecked };
   } catch (why) {
     const cause = why instanceof Error && why.cause instanceof Error ? why.cause : why;

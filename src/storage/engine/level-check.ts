@@ -12,7 +12,8 @@
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DamageError } from '../damage.js';
-import { batchNumbers, checkTable, type Manifest, readManifest, scanLevelLog } from './level-format.js';
+import { batchNumbers, checkTable, scanLevelLog } from './level-format.js';
+import { type Manifest, readManifest } from './level-manifest.js';
 
 /**
  * Throws DamageError with the file and what is wrong with it; answers the tables in use. Others are what a crash or a stop left of a compaction:
@@ -22,18 +23,26 @@ export async function checkLevelFolder(
   path: string,
   options: { readonly tables: boolean },
 ): Promise<readonly string[]> {
+  return (await inspectLevelFolder(path, options)).tables;
+}
+
+/** Like `checkLevelFolder`, and also returns the manifest, which a new database does not have. */
+export async function inspectLevelFolder(
+  path: string,
+  options: { readonly tables: boolean },
+): Promise<{ readonly tables: readonly string[]; readonly manifest?: Manifest }> {
   const names = await namesIn(path);
   if (!names.includes('CURRENT')) {
     // Before the first CURRENT nothing was ever stored.
     const used = names.find((name) => isTable(name) || logNumberOf(name) !== undefined);
     if (used !== undefined) throw new DamageError(`${join(path, 'CURRENT')} is missing, ${used} is there`);
-    return [];
+    return { tables: [] };
   }
-  const manifest = await manifestOf(path, names);
-  const tables = await checkTables(path, names, manifest);
+  const manifest = await readManifest(path);
+  const tables = await checkTables(path, new Set(names), manifest);
   await checkLogs(path, names, manifest);
   if (options.tables) for (const table of tables) await checkTableFile(join(path, table));
-  return tables;
+  return { tables, manifest };
 }
 
 /** Size of all tables together. */
@@ -57,23 +66,15 @@ export async function checkTableFile(file: string): Promise<void> {
   if (bytes !== undefined) within(file, () => checkTable(bytes));
 }
 
-async function manifestOf(path: string, names: readonly string[]): Promise<Manifest> {
-  const current = (await readFile(join(path, 'CURRENT'))).toString('latin1');
-  const name = /^(MANIFEST-\d+)\n$/.exec(current)?.[1];
-  if (name === undefined) throw new DamageError(`${join(path, 'CURRENT')} names no manifest`);
-  const file = join(path, name);
-  if (!names.includes(name)) throw new DamageError(`${file} is missing`);
-  const { records, damage } = scanLevelLog(await readFile(file));
-  if (damage.length > 0) throw new DamageError(`${file} at ${damage[0]}: a record is missing`);
-  if (records.length === 0) throw new DamageError(`${file} holds nothing`);
-  return within(file, () => readManifest(records));
-}
-
-async function checkTables(path: string, names: readonly string[], { tables }: Manifest): Promise<string[]> {
+async function checkTables(
+  path: string,
+  names: ReadonlySet<string>,
+  { tables }: Manifest,
+): Promise<string[]> {
   const inUse: string[] = [];
-  for (const [number, bytes] of tables) {
+  for (const [number, { bytes }] of tables) {
     const stem = String(number).padStart(6, '0');
-    const name = names.includes(`${stem}.sst`) ? `${stem}.sst` : `${stem}.ldb`;
+    const name = names.has(`${stem}.sst`) ? `${stem}.sst` : `${stem}.ldb`;
     const file = join(path, name);
     const size = await sizeOf(file);
     if (size === undefined) throw new DamageError(`${file} is missing`);
@@ -85,6 +86,8 @@ async function checkTables(path: string, names: readonly string[], { tables }: M
 
 async function checkLogs(path: string, names: readonly string[], { logNumber }: Manifest): Promise<void> {
   const wanted = names.filter((name) => (logNumberOf(name) ?? -1) >= logNumber);
+  // File numbers outgrow their six digits, and then the order of the names is wrong.
+  wanted.sort((a, b) => logNumberOf(a)! - logNumberOf(b)!);
   if (logNumber > 0 && !wanted.some((name) => logNumberOf(name) === logNumber))
     throw new DamageError(`${join(path, `${String(logNumber).padStart(6, '0')}.log`)} is missing`);
   let next: number | undefined;
@@ -117,7 +120,8 @@ function logNumberOf(name: string): number | undefined {
   return /^\d+\.log$/.test(name) ? Number.parseInt(name, 10) : undefined;
 }
 
-async function sizeOf(file: string): Promise<number | undefined> {
+/** Returns the size of a file, or undefined if it does not exist. */
+export async function sizeOf(file: string): Promise<number | undefined> {
   return (await stat(file).catch(orMissing))?.size;
 }
 

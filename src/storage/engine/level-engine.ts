@@ -6,14 +6,24 @@
  *   the names of its folder and its parent.
  * - It rotates its log without syncing the old one, so an unsynced batch may vanish although a later one survived, be that one
  *   synced or not. That is in the contract (engine.ts): whoever needs a batch, syncs that batch.
+ * - A snapshot that is open across writes can make it return overwritten rows. No caller can hold one (level-snapshots.ts).
+ * - Its MANIFEST and LOG grow until it is reopened, so the engine reopens it when they reach a limit (level-files.ts).
+ * - It keeps the disk space of deleted rows until new writes push them out. `reclaimSpace` compacts them on request (level-space.ts).
  * What it does by itself: opening turns the old log into a table, synced with the manifest that names it (its `reuse_logs` is off).
  */
 import { access, mkdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { ClassicLevel } from 'classic-level';
 import { syncFolder } from '../../sync-folder.js';
-import type { Engine, EngineBatch, EngineIterator, EngineRange } from './engine.js';
+import { isDiskFull } from '../disk-full.js';
+import type { Engine, EngineBatch, EngineIterator, EngineRange, ReclaimScope } from './engine.js';
+import { isFailedCompaction, LevelFiles, LOG_FILE_BYTES_MAX } from './level-files.js';
+import { markRepaired, repairKeys, type SuspectKey } from './level-repair.js';
+import { LevelSnapshots } from './level-snapshots.js';
+import { DeletedRanges } from './level-space.js';
 import { ReadGatherer } from './read-gatherer.js';
+import { rangeAfter } from './rows.js';
 
 export interface LevelEngineOptions {
   /** Uncompressed blocks kept in memory. */
@@ -24,6 +34,12 @@ export interface LevelEngineOptions {
   readonly openFilesMax?: number;
   /** Told once, when tables hold more than `MAPPED_BYTES_MAX`; what is written after that waits until it resolves, which it must. */
   readonly onLargeTables?: (() => Promise<void>) | undefined;
+  /** The size of MANIFEST or LOG at which the database is reopened. */
+  readonly logFileBytesMax?: number;
+  /** Keys to check and repair before the first read (level-repair.ts). Undefined if the caller has not looked for any. */
+  readonly suspectKeys?: readonly SuspectKey[];
+  /** Called with the number of rows that the repair has rewritten, if there are any. */
+  readonly onRepaired?: (rows: number) => void;
 }
 
 /** LevelDB may map tables of so much without harm (level-process.ts). */
@@ -32,14 +48,16 @@ export const MAPPED_BYTES_MAX = 16 * 1024 * 1024;
 const LOOK_BYTES = 8 * 1024 * 1024;
 /** Before and behind all that is written. */
 const [FIRST_KEY, LAST_KEY] = [Buffer.from([0]), Buffer.alloc(16, 0xff)];
+const BEYOND_ALL_KEYS = Buffer.alloc(17, 0xff);
 
 const CACHE_BYTES = 8 * 1024 * 1024;
 const WRITE_BUFFER_BYTES = 16 * 1024 * 1024;
 const OPEN_FILES_MAX = 512;
 /** Half as many in the tables' indexes, which are in memory, as LevelDB's own 4 KiB; a read costs the same (docs/performance.md). */
 const BLOCK_BYTES = 8 * 1024;
-/** Bytes that one iterator step reads ahead. */
-const ITERATOR_BYTES = 64 * 1024;
+/** Disk space that a compaction or a reopening needs in addition to the flushed memtable. */
+const SPARE_BYTES = 16 * 1024 * 1024;
+const REOPEN_RETRY_MS = 100;
 
 /**
  * Operations handed over before the event loop gets its turn: each may be made, encoded and sealed, when it is asked for. Handed over
@@ -50,7 +68,6 @@ const SLICE_OPERATIONS = 50;
 const SLICE_BYTES = 1024 * 1024;
 
 type Database = ClassicLevel<Buffer, Buffer>;
-type Snapshot = ReturnType<Database['snapshot']>;
 
 /** Makes the folder, and the database in it, where there is none. */
 export async function openLevelEngine(path: string, options: LevelEngineOptions = {}): Promise<Engine> {
@@ -66,35 +83,49 @@ export async function openLevelEngine(path: string, options: LevelEngineOptions 
   });
   await database.open();
   if (isNew) await settle(database, path);
-  return new LevelEngine(database, options.onLargeTables);
+  const engine = new LevelEngine(database, options);
+  try {
+    await engine.start();
+  } catch (why) {
+    await engine.close();
+    throw why;
+  }
+  return engine;
 }
 
 class LevelEngine implements Engine {
   private readonly reads: ReadGatherer;
-  private writtenBytes = 0;
-  private view: Snapshot | undefined;
+  private snapshots: LevelSnapshots;
+  private readonly files: LevelFiles;
+  private readonly deleted = new DeletedRanges();
+  private readonly writeBufferBytes: number;
+  private onLargeTables: (() => Promise<void>) | undefined;
+  /** Bytes written since the last check of the files' sizes. */
+  private uncheckedBytes = 0;
+  /** An estimate of the memtable's size. */
+  private unflushedBytes = 0;
   private pause: Promise<void> | undefined;
+  /** Resolves when all writes and compactions that were requested so far have ended. */
+  private turn: Promise<unknown> = Promise.resolve();
+  /** Set while the database is closed in order to be reopened. Reads wait for it. */
+  private reopening: Promise<void> | undefined;
+  private isClosing = false;
 
   constructor(
     private readonly database: Database,
-    private onLargeTables: (() => Promise<void>) | undefined,
+    private readonly options: LevelEngineOptions,
   ) {
-    this.reads = new ReadGatherer((keys) => database.getMany(keys as Buffer[], { snapshot: this.snapshot }));
+    this.onLargeTables = options.onLargeTables;
+    this.writeBufferBytes = options.writeBufferBytes ?? WRITE_BUFFER_BYTES;
+    this.files = new LevelFiles(database.location, options.logFileBytesMax ?? LOG_FILE_BYTES_MAX);
+    this.snapshots = new LevelSnapshots(database);
+    this.reads = new ReadGatherer((keys) => this.whenOpen(() => this.snapshots.getMany(keys)));
   }
 
-  /**
-   * What was there when the last write had ended. One for all reads until the next one: each would else take a snapshot of its own, here
-   * in the event loop, under a lock that the compacting thread holds now and then, and longest where it gets no core.
-   */
-  private get snapshot(): Snapshot {
-    this.view ??= this.database.snapshot();
-    return this.view;
-  }
-
-  private endSnapshot(): void {
-    // Those who read by it are waited for. It can only fail where the database is being closed, which ends it too.
-    void this.view?.close().catch(() => {});
-    this.view = undefined;
+  async start(): Promise<void> {
+    const rows = await repairKeys(this.database, this.options.suspectKeys ?? []);
+    if (rows > 0) this.options.onRepaired?.(rows);
+    await this.opened();
   }
 
   async get(key: Buffer): Promise<Buffer | undefined> {
@@ -105,62 +136,181 @@ class LevelEngine implements Engine {
     return this.reads.get(keys);
   }
 
-  async write(batch: EngineBatch, options: { readonly sync: boolean }): Promise<void> {
-    if (this.pause !== undefined) await this.pause;
+  write(batch: EngineBatch, options: { readonly sync: boolean }): Promise<void> {
+    return this.inTurn(async () => {
+      if (this.pause !== undefined) await this.pause;
+      // The check comes first, so that its failure does not reject a batch that was written.
+      if (this.uncheckedBytes >= Math.min(LOOK_BYTES, this.writeBufferBytes)) await this.checkFiles();
+      const native = await this.encode(batch);
+      await this.mutate(() => native.write({ sync: options.sync }));
+    });
+  }
+
+  iterate(range: EngineRange): EngineIterator {
+    let unread: EngineRange | undefined = range;
+    return {
+      next: async (count) => {
+        const rest = unread;
+        if (rest === undefined) return [];
+        const { rows, isLast } = await this.whenOpen(() => this.snapshots.readStep(rest, count));
+        unread = isLast || rows.length === 0 ? undefined : rangeAfter(rest, rows.at(-1)![0]);
+        return rows;
+      },
+      close: async () => {
+        unread = undefined;
+      },
+    };
+  }
+
+  readonly sizeOf = ({ from, to }: EngineRange): Promise<number> =>
+    this.whenOpen(async () =>
+      this.database.status === 'open' ? this.database.approximateSize(from, to) : 0,
+    );
+
+  reclaimSpace(scope: ReclaimScope): Promise<boolean> {
+    return this.inTurn(async () => {
+      if (scope === 'all') this.deleted.addUnknown({ first: FIRST_KEY, last: LAST_KEY });
+      if (scope !== 'scheduled') this.deleted.startPasses();
+      if (!this.deleted.hasPasses || !(await this.hasRoomToFlush())) return false;
+      const { first, last } = await this.deleted.takeSlice(this.sizeOf);
+      // `compactRange` decides which levels to visit before it flushes the memtable, and would miss the table with the newest deletions.
+      await this.flush();
+      await this.compact(first, last);
+      await this.checkFiles();
+      return true;
+    });
+  }
+
+  async close(): Promise<void> {
+    this.isClosing = true;
+    await this.turn;
+    await this.reads.settled();
+    await this.closeDatabase();
+  }
+
+  /** Writes, compactions and reopenings run one at a time (level-snapshots.ts relies on that). */
+  private inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
+    const result = this.turn.then(work).catch(async (why: unknown) => {
+      if (isFailedCompaction(why)) await this.removeUnfinishedTables();
+      throw why;
+    });
+    this.turn = result.catch(() => {});
+    return result;
+  }
+
+  /** Runs an operation that may flush the memtable, once no snapshot is older than the previous operation. Call it only within a turn. */
+  private async mutate(operation: () => Promise<void>): Promise<void> {
+    await this.snapshots.drained;
+    try {
+      await operation();
+    } finally {
+      this.snapshots.retire();
+    }
+  }
+
+  private async whenOpen<Result>(read: () => Promise<Result>): Promise<Result> {
+    while (this.reopening !== undefined) await this.reopening;
+    return read();
+  }
+
+  private async encode(batch: EngineBatch): Promise<ReturnType<Database['batch']>> {
     const native = this.database.batch();
     let operations = 0;
     let bytes = 0;
     for (const write of batch) {
-      const value = write.kind === 'put' ? write.value : undefined;
-      if (value === undefined) native.del(write.key);
-      else native.put(write.key, value);
-      operations++;
-      bytes += value?.length ?? 0;
-      this.writtenBytes += write.key.length + (value?.length ?? 0);
-      if (operations < SLICE_OPERATIONS && bytes < SLICE_BYTES) continue;
+      if (write.kind === 'put') {
+        native.put(write.key, write.value);
+        bytes += write.value.length;
+      } else {
+        native.del(write.key);
+        this.deleted.add(write.key);
+      }
+      bytes += write.key.length;
+      if (++operations < SLICE_OPERATIONS && bytes < SLICE_BYTES) continue;
+      this.countWritten(bytes);
       operations = 0;
       bytes = 0;
       await yieldTurn();
     }
-    await native.write({ sync: options.sync });
-    this.endSnapshot();
-    if (this.writtenBytes >= LOOK_BYTES) await this.lookAtTables();
+    this.countWritten(bytes);
+    return native;
   }
 
-  private async lookAtTables(): Promise<void> {
-    this.writtenBytes = 0;
-    // What was written is, also when it is being closed.
-    if (this.onLargeTables === undefined || this.database.status !== 'open') return;
-    const bytes = await this.database.approximateSize(FIRST_KEY, LAST_KEY);
-    if (bytes <= MAPPED_BYTES_MAX || this.onLargeTables === undefined) return;
-    this.pause = this.onLargeTables().finally(() => {
+  private countWritten(bytes: number): void {
+    this.uncheckedBytes += bytes;
+    this.unflushedBytes += bytes;
+    this.deleted.countWritten(bytes);
+  }
+
+  private async compact(first: Buffer, last: Buffer): Promise<void> {
+    await this.mutate(() => this.database.compactRange(first, last));
+    // `compactRange` reports no errors, but LevelDB rejects every write after one.
+    await this.mutate(() => this.database.del(NO_KEY, { sync: true }));
+  }
+
+  /** Writes the memtable to a table, by compacting a range that no table covers. */
+  private async flush(): Promise<void> {
+    await this.compact(BEYOND_ALL_KEYS, BEYOND_ALL_KEYS);
+    this.unflushedBytes = 0;
+  }
+
+  private async hasRoomToFlush(): Promise<boolean> {
+    const neededBytes = Math.min(this.unflushedBytes, this.writeBufferBytes) + SPARE_BYTES;
+    return (await this.files.freeBytes()) >= neededBytes;
+  }
+
+  private async checkFiles(): Promise<void> {
+    this.uncheckedBytes = 0;
+    await this.checkTableBytes();
+    if (!(await this.files.isOverLimit()) || !(await this.hasRoomToFlush())) return;
+    // Reads continue during the flush. Without it they would wait while the reopening replays the write-ahead log.
+    await this.flush();
+    this.reopening = this.reopen().finally(() => {
+      this.reopening = undefined;
+    });
+    await this.reopening;
+  }
+
+  private async checkTableBytes(): Promise<void> {
+    const { onLargeTables } = this;
+    if (onLargeTables === undefined) return;
+    if ((await this.database.approximateSize(FIRST_KEY, LAST_KEY)) <= MAPPED_BYTES_MAX) return;
+    this.onLargeTables = undefined;
+    this.pause = onLargeTables().finally(() => {
       this.pause = undefined;
     });
-    this.onLargeTables = undefined;
   }
 
-  iterate(range: EngineRange): EngineIterator {
-    const iterator = this.database.iterator({
-      gte: range.from,
-      lt: range.to,
-      reverse: range.isBackwards === true,
-      // What a step reads ahead ends it too: with the values of pages a step of a thousand rows would have seventy.
-      values: !range.keysOnly,
-      highWaterMarkBytes: ITERATOR_BYTES,
-    });
-    return {
-      next: (count) => iterator.nextv(count),
-      close: () => iterator.close(),
-    };
+  /** Keeps trying while the disk is full, because nothing can be read until the database is open. */
+  private async reopen(): Promise<void> {
+    await this.closeDatabase();
+    for (;;) {
+      try {
+        await this.database.open();
+        this.snapshots = new LevelSnapshots(this.database);
+        return await this.opened();
+      } catch (why) {
+        if (this.isClosing || !isDiskFull(why)) throw why;
+        await sleep(REOPEN_RETRY_MS);
+      }
+    }
   }
 
-  async sizeOf({ from, to }: EngineRange): Promise<number> {
-    return this.database.status === 'open' ? this.database.approximateSize(from, to) : 0;
+  private async opened(): Promise<void> {
+    await this.files.opened();
+    if (this.options.suspectKeys !== undefined) await markRepaired(this.database.location);
   }
 
-  async close(): Promise<void> {
-    await this.reads.settled();
+  private async closeDatabase(): Promise<void> {
+    await this.snapshots.closeAll();
     await this.database.close();
+  }
+
+  private async removeUnfinishedTables(): Promise<void> {
+    // Reads in flight may still use tables that the last successful compaction has replaced.
+    this.snapshots.retire();
+    await this.snapshots.drained;
+    await this.files.removeUnlistedTables();
   }
 }
 

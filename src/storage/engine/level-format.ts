@@ -10,10 +10,11 @@ import { DamageError } from '../damage.js';
 import { unpackSnappy } from './snappy.js';
 
 export const LOG_BLOCK_BYTES = 32_768;
-const HEADER_BYTES = 7;
+export const HEADER_BYTES = 7;
 export const FULL = 1;
-const FIRST = 2;
-const LAST = 4;
+export const FIRST = 2;
+export const MIDDLE = 3;
+export const LAST = 4;
 
 export interface LogScan {
   readonly records: readonly Buffer[];
@@ -27,35 +28,60 @@ export interface LogScan {
  * does, because it was begun when the one before was on disk.
  */
 export function scanLevelLog(bytes: Buffer): LogScan {
-  const records: Buffer[] = [];
-  const damage: number[] = [];
-  let parts: Buffer[] | undefined;
-  for (let at = 0; at < bytes.length; ) {
-    const left = LOG_BLOCK_BYTES - (at % LOG_BLOCK_BYTES);
-    const piece = left < HEADER_BYTES ? undefined : pieceAt(bytes, at);
-    if (left < HEADER_BYTES) {
-      at += left;
-    } else if (piece === undefined) {
-      const next = nextRecord(bytes, at + 1);
-      if (next === undefined) break;
-      damage.push(at);
-      parts = undefined;
-      at = next;
-    } else {
-      if (piece.type === FULL || piece.type === FIRST) {
-        // One that was begun and never ended.
-        if (parts !== undefined) damage.push(at);
-        parts = [];
+  const scanner = new LevelLogScanner();
+  return { records: scanner.add(bytes), damage: scanner.damage };
+}
+
+const ZERO_BLOCK = Buffer.alloc(LOG_BLOCK_BYTES);
+
+/** `scanLevelLog` for a file that is read in chunks. Every chunk but the last must be a whole number of blocks. */
+export class LevelLogScanner {
+  /** The offsets at which records are missing although later ones exist. */
+  readonly damage: number[] = [];
+  private offset = 0;
+  /** The pieces of the record that is being assembled. */
+  private parts: Buffer[] | undefined;
+  /** The offset of an invalid piece after which no record has begun yet. */
+  private brokenAt: number | undefined;
+
+  /** Returns the records that end in this chunk. */
+  add(chunk: Buffer): Buffer[] {
+    const records: Buffer[] = [];
+    for (let at = 0; at < chunk.length; at += LOG_BLOCK_BYTES) {
+      const block = chunk.subarray(at, at + LOG_BLOCK_BYTES);
+      if (this.brokenAt === undefined || !block.equals(ZERO_BLOCK)) this.scanBlock(block, records);
+      this.offset += block.length;
+    }
+    return records;
+  }
+
+  private scanBlock(block: Buffer, records: Buffer[]): void {
+    for (let at = 0; at + HEADER_BYTES <= block.length; ) {
+      const begins = block[at + 6] === FULL || block[at + 6] === FIRST;
+      const piece = begins || this.brokenAt === undefined ? pieceAt(block, at) : undefined;
+      if (piece === undefined) {
+        this.brokenAt ??= this.offset + at;
+        at++;
+        continue;
       }
+      if (begins) this.beginRecord(this.offset + at);
+      const { parts } = this;
       parts?.push(piece.content);
       if (parts !== undefined && (piece.type === FULL || piece.type === LAST)) {
         records.push(parts.length === 1 ? parts[0]! : Buffer.concat(parts));
-        parts = undefined;
+        this.parts = undefined;
       }
       at += HEADER_BYTES + piece.content.length;
     }
   }
-  return { records, damage };
+
+  private beginRecord(offset: number): void {
+    if (this.brokenAt !== undefined) this.damage.push(this.brokenAt);
+    // The previous record was begun and never ended.
+    else if (this.parts !== undefined) this.damage.push(offset);
+    this.brokenAt = undefined;
+    this.parts = [];
+  }
 }
 
 function pieceAt(bytes: Buffer, at: number): { readonly type: number; readonly content: Buffer } | undefined {
@@ -74,15 +100,6 @@ function pieceAt(bytes: Buffer, at: number): { readonly type: number; readonly c
   return { type, content: bytes.subarray(at + HEADER_BYTES, end) };
 }
 
-/** Where the first whole piece lies that begins a record, at or after `from`, however far. */
-function nextRecord(bytes: Buffer, from: number): number | undefined {
-  for (let at = from; at + HEADER_BYTES <= bytes.length; at++) {
-    const type = bytes[at + 6];
-    if ((type === FULL || type === FIRST) && pieceAt(bytes, at) !== undefined) return at;
-  }
-  return undefined;
-}
-
 /** CRC32C, turned and moved, because bytes that hold their own checksum would have a poor one. */
 export function checksumOf(bytes: Buffer): number {
   const crc = crc32c(bytes);
@@ -93,40 +110,6 @@ export function checksumOf(bytes: Buffer): number {
 export function batchNumbers(record: Buffer): { readonly first: number; readonly count: number } {
   if (record.length < 12) throw new DamageError('a batch without numbers');
   return { first: Number(record.readBigUInt64LE(0)), count: record.readUInt32LE(8) };
-}
-
-export interface Manifest {
-  /** Number of the oldest log that is not in tables yet; 0: none was begun. */
-  readonly logNumber: number;
-  /** Sizes in bytes of the tables in use. */
-  readonly tables: ReadonlyMap<number, number>;
-}
-
-export function readManifest(records: readonly Buffer[]): Manifest {
-  const tables = new Map<number, number>();
-  let logNumber = 0;
-  for (const record of records) {
-    const input = new VarintReader(record);
-    while (!input.atEnd) {
-      const tag = input.varint();
-      if (tag === 1) input.skipBytes();
-      else if (tag === 2) logNumber = input.varint();
-      else if (tag === 3 || tag === 4 || tag === 9) input.varint();
-      else if (tag === 5) {
-        input.varint();
-        input.skipBytes();
-      } else if (tag === 6) {
-        input.varint();
-        tables.delete(input.varint());
-      } else if (tag === 7) {
-        input.varint();
-        tables.set(input.varint(), input.varint());
-        input.skipBytes();
-        input.skipBytes();
-      } else throw new DamageError(`a manifest with a field ${tag}`);
-    }
-  }
-  return { logNumber, tables };
 }
 
 export const FOOTER_BYTES = 48;
@@ -184,7 +167,7 @@ function handleFrom(input: VarintReader): Handle {
   return { offset: input.varint(), size: input.varint() };
 }
 
-class VarintReader {
+export class VarintReader {
   private position = 0;
 
   constructor(private readonly bytes: Buffer) {}
@@ -211,5 +194,12 @@ class VarintReader {
 
   skipBytes(): void {
     this.skip(this.varint());
+  }
+
+  /** Reads length-prefixed bytes as latin1 text, which does not keep the input buffer alive. */
+  latin1(): string {
+    const length = this.varint();
+    this.skip(length);
+    return this.bytes.toString('latin1', this.position - length, this.position);
   }
 }

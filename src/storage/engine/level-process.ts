@@ -94,7 +94,8 @@ async function open(folder: string): Promise<Database> {
     keyEncoding: 'buffer',
     valueEncoding: 'buffer',
     writeBufferSize: WRITE_BUFFER_BYTES,
-    cacheSize: 0,
+    // Not 0: LevelDB 1.20 reads uninitialized memory when its block cache has no capacity.
+    cacheSize: 1024,
     maxOpenFiles: 2 * TABLES,
   });
   await opened.open();

@@ -3,18 +3,28 @@
  * layouts are LevelDB's (level-format.ts).
  */
 import { ByteWriter, u32 } from '../../bytes.js';
-import { checksumOf, FOOTER_BYTES, FULL, LOG_BLOCK_BYTES, MAGIC } from './level-format.js';
+import {
+  checksumOf,
+  FIRST,
+  FOOTER_BYTES,
+  FULL,
+  HEADER_BYTES,
+  LAST,
+  LOG_BLOCK_BYTES,
+  MAGIC,
+  MIDDLE,
+} from './level-format.js';
 
 /** The last one: nothing is ever compacted out of it. */
 const LEVEL = 6;
-const COMPARATOR = 'leveldb.BytewiseComparator';
+export const COMPARATOR = 'leveldb.BytewiseComparator';
 const MANIFEST = 'MANIFEST-000001';
 const FIRST_TABLE = 2;
 /** An internal key ends in its write's number and kind, eight bytes: write 1, which put something. */
 const FIRST_PUT = Buffer.from([1, 1, 0, 0, 0, 0, 0, 0]);
 const NOTHING = Buffer.alloc(0);
 
-/** Names and contents of a database's files. `keys` in their order, and few enough that their names fit in one block of the manifest. */
+/** Names and contents of a database's files. `keys` must be sorted. */
 export function* levelFiles(keys: readonly Buffer[]): Iterable<readonly [name: string, content: Buffer]> {
   const edit = new ByteWriter(LOG_BLOCK_BYTES);
   edit.varint(1).text(COMPARATOR);
@@ -28,7 +38,7 @@ export function* levelFiles(keys: readonly Buffer[]): Iterable<readonly [name: s
     edit.varint(7).varint(LEVEL).varint(number).varint(table.length).bytes(internalKey).bytes(internalKey);
     yield [`${`${number}`.padStart(6, '0')}.ldb`, table];
   }
-  yield [MANIFEST, logOf(edit.finish())];
+  yield [MANIFEST, encodeLevelLog(edit.finish())];
   yield ['CURRENT', Buffer.from(`${MANIFEST}\n`)];
 }
 
@@ -59,12 +69,20 @@ function addBlock(out: ByteWriter, row?: readonly [key: Buffer, value: Buffer]):
   return handle;
 }
 
-/** A log of one record. */
-function logOf(record: Buffer): Buffer {
-  const typed = Buffer.concat([Buffer.from([FULL]), record]);
-  const length = Buffer.alloc(2);
-  length.writeUInt16LE(record.length);
-  return Buffer.concat([littleEndian(checksumOf(typed)), length, typed]);
+/** Encodes a log file that holds one record, with one piece of it in each block. */
+export function encodeLevelLog(record: Buffer): Buffer {
+  const out = new ByteWriter();
+  const pieceBytes = LOG_BLOCK_BYTES - HEADER_BYTES;
+  for (let at = 0; at < record.length; at += pieceBytes) {
+    const piece = record.subarray(at, at + pieceBytes);
+    const [firstType, laterType] = at + pieceBytes >= record.length ? [FULL, LAST] : [FIRST, MIDDLE];
+    const typed = Buffer.concat([Buffer.from([at === 0 ? firstType : laterType]), piece]);
+    out
+      .raw(littleEndian(checksumOf(typed)))
+      .raw(littleEndian(piece.length).subarray(0, 2))
+      .raw(typed);
+  }
+  return out.finish();
 }
 
 function littleEndian(value: number): Buffer {

@@ -8,10 +8,11 @@
  * Every operation goes through `schedule` and completes when the world lets it. After a crash the old object is dead: nothing it
  * was asked ever completes. `crash` and `kill` hand out its successor on what survived.
  *
- * An iterator's steps are short now and then, by dice: LevelDB's are, where values are large.
+ * Iterators are as weak as the real engine's: steps are randomly short, and each step sees the writes that happened since the last one.
  */
 import { type Random, seededRandom } from '../../random.js';
 import type { Engine, EngineBatch, EngineIterator, EngineRange, EngineWrite } from './engine.js';
+import { rangeAfter } from './rows.js';
 
 /** Runs the effect now, later, or never. The label says what it is. */
 export type Schedule = (label: string, run: () => void) => void;
@@ -75,14 +76,13 @@ export class MemoryEngine implements Engine {
   }
 
   iterate(range: EngineRange): EngineIterator {
-    const pairs = this.current.slice(textOf(range.from), textOf(range.to));
-    if (range.isBackwards) pairs.reverse();
-    let position = 0;
+    let unread: EngineRange | undefined = range;
     return {
       next: (count) =>
         this.later('engine iterate', () => {
-          const step = pairs.slice(position, position + this.stepRows(count));
-          position += step.length;
+          const most = this.stepRows(count);
+          const step = unread === undefined ? [] : this.current.firstPairs(unread, most);
+          unread = step.length === 0 ? undefined : rangeAfter(range, step.at(-1)![0]);
           return step;
         }),
       close: () => this.later('engine iterate close', () => {}),
@@ -161,6 +161,15 @@ export class OrderedTable {
 
   slice(from: TextKey, to: TextKey): Pair[] {
     return this.keys.slice(this.position(from), this.position(to)).map((key) => this.values.get(key)!);
+  }
+
+  /** Returns up to `count` pairs from the start of the range, in the range's direction. */
+  firstPairs({ from, to, isBackwards }: EngineRange, count: number): Pair[] {
+    const [start, end] = [this.position(textOf(from)), this.position(textOf(to))];
+    const keys = isBackwards
+      ? this.keys.slice(Math.max(start, end - count), end).reverse()
+      : this.keys.slice(start, Math.min(end, start + count));
+    return keys.map((key) => this.values.get(key)!);
   }
 
   clone(): OrderedTable {

@@ -8,6 +8,18 @@ import type { Engine, EngineIterator, EngineRange } from './engine.js';
 /** Asked for in one step. */
 const STEP_ROWS = 1000;
 
+const ZERO = Buffer.from([0]);
+
+/** Returns the smallest key that is greater than `key`. */
+export function keyAfter(key: Buffer): Buffer {
+  return Buffer.concat([key, ZERO]);
+}
+
+/** Returns the part of the range that an iterator still has to read after it has returned `key`. */
+export function rangeAfter(range: EngineRange, key: Buffer): EngineRange {
+  return range.isBackwards ? { ...range, to: Buffer.from(key) } : { ...range, from: keyAfter(key) };
+}
+
 /** The next `count` rows, each as `make` keeps it; fewer only where the range ends. */
 export async function nextRows<Row>(
   cursor: EngineIterator,

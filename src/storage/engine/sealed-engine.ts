@@ -16,6 +16,7 @@ import type {
   EngineIterator,
   EngineRange,
   EngineWrite,
+  ReclaimScope,
   WriteOptions,
 } from './engine.js';
 
@@ -87,6 +88,10 @@ class SealedEngine implements Engine {
 
   async sizeOf(range: EngineRange): Promise<number> {
     return (await this.engine.sizeOf?.(range)) ?? 0;
+  }
+
+  async reclaimSpace(scope: ReclaimScope): Promise<boolean> {
+    return (await this.engine.reclaimSpace?.(scope)) ?? false;
   }
 
   stopWaiting(): void {

@@ -7,7 +7,7 @@
  * was acknowledged is looked for in it, and the writes that waited are done again, whole. A batch is atomic, so doing one
  * again that is there already changes nothing.
  *
- * Iterators do not survive it: their view is gone, and `next` rejects with EngineReopened. Whoever holds one begins again.
+ * Iterators do not survive it: `next` rejects with EngineReopened, and the caller starts again.
  * Every failure but want of room is the caller's, as ever. Left out: bounding what waits (the callers' writes are bounded).
  */
 import { invariant } from '../../assert.js';
@@ -19,6 +19,7 @@ import type {
   EngineIterator,
   EngineRange,
   EngineWrite,
+  ReclaimScope,
   WriteOptions,
 } from './engine.js';
 
@@ -31,7 +32,7 @@ export interface SteadyEngineParts {
   readonly roomBytes: number;
 }
 
-/** An iterator's view is gone: the engine was opened again. */
+/** The engine was reopened after the iterator was created. */
 export class EngineReopened extends Error {
   override readonly name = 'EngineReopened';
 }
@@ -79,7 +80,6 @@ class SteadyEngine implements Engine {
 
   iterate(range: EngineRange): EngineIterator {
     let opened: { readonly iterator: EngineIterator; readonly generation: number } | undefined;
-    // At once where it can be: the view is that of this moment.
     if (this.opening === undefined) opened = this.openIterator(range);
     return {
       next: async (count) => {
@@ -103,6 +103,19 @@ class SteadyEngine implements Engine {
     while (this.opening !== undefined) await this.opening;
     return (await this.engine.sizeOf?.(range)) ?? 0;
   };
+
+  /** A compaction that runs out of space is handled like a write that does, except that it is not repeated. */
+  readonly reclaimSpace = (scope: ReclaimScope): Promise<boolean> =>
+    this.inTurn(async () => {
+      if (this.recovering !== undefined || this.closed) return false;
+      try {
+        return (await this.engine.reclaimSpace?.(scope)) ?? false;
+      } catch (why) {
+        if (!isDiskFull(why)) throw why;
+        this.recoverFrom(why);
+        return false;
+      }
+    });
 
   readonly stopWaiting = (): void => {
     this.closed = true;

@@ -1,0 +1,151 @@
+/**
+ * LevelDB's MANIFEST: a log of every table that was added or removed since the database was opened (`version_edit.cc`).
+ *
+ * LevelDB starts a new MANIFEST only when it opens, and to do so it loads every table that the old one ever listed (google/leveldb#299).
+ * This module reads a MANIFEST of any size with memory for the live tables only, and can replace it with an equivalent short one.
+ */
+import { open, readFile, rename } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { ByteWriter } from '../../bytes.js';
+import { syncFolder } from '../../sync-folder.js';
+import { DamageError } from '../damage.js';
+import { LevelLogScanner, LOG_BLOCK_BYTES, VarintReader } from './level-format.js';
+import { COMPARATOR, encodeLevelLog } from './level-writer.js';
+
+export interface TableInfo {
+  readonly level: number;
+  readonly bytes: number;
+  /** The first and the last internal key, as latin1 text. An internal key is a user key followed by its sequence number and type. */
+  readonly smallest: string;
+  readonly largest: string;
+}
+
+export interface Manifest {
+  readonly file: string;
+  readonly fileBytes: number;
+  /** The oldest write-ahead log whose contents are not in tables yet; 0 if no log was started. */
+  logNumber: number;
+  previousLogNumber: number;
+  nextFileNumber: number;
+  lastSequence: number;
+  /** The live tables, by file number. */
+  readonly tables: Map<number, TableInfo>;
+}
+
+/** The field tags of a MANIFEST record. */
+const TAG = {
+  comparator: 1,
+  logNumber: 2,
+  nextFileNumber: 3,
+  lastSequence: 4,
+  compactPointer: 5,
+  deletedTable: 6,
+  newTable: 7,
+  previousLogNumber: 9,
+} as const;
+
+const READ_BYTES = 32 * LOG_BLOCK_BYTES;
+const SEQUENCE_BYTES = 8;
+const TEMPORARY_FILE = 'MANIFEST.tmp';
+
+/** Returns the name of the MANIFEST that CURRENT points to. */
+export async function currentManifestName(path: string): Promise<string> {
+  const current = await readFile(join(path, 'CURRENT'), 'latin1');
+  const name = /^(MANIFEST-\d+)\n$/.exec(current)?.[1];
+  if (name === undefined) throw new DamageError(`${join(path, 'CURRENT')} names no manifest`);
+  return name;
+}
+
+/** Reads the current MANIFEST of the database in `path`. Rejects with a DamageError if it is missing or corrupt. */
+export async function readManifest(path: string): Promise<Manifest> {
+  const file = join(path, await currentManifestName(path));
+  const handle = await open(file).catch((why: NodeJS.ErrnoException) => {
+    throw why.code === 'ENOENT' ? new DamageError(`${file} is missing`) : why;
+  });
+  try {
+    const { size: fileBytes } = await handle.stat();
+    const numbers = { logNumber: 0, previousLogNumber: 0, nextFileNumber: 0, lastSequence: 0 };
+    const manifest: Manifest = { file, fileBytes, ...numbers, tables: new Map() };
+    const scanner = new LevelLogScanner();
+    let records = 0;
+    for (let at = 0; at < fileBytes; at += READ_BYTES) {
+      const chunk = Buffer.alloc(Math.min(READ_BYTES, fileBytes - at));
+      const { bytesRead } = await handle.read(chunk, 0, chunk.length, at);
+      if (bytesRead < chunk.length) throw new Error(`${file}: short read at offset ${at}`);
+      const edits = scanner.add(chunk);
+      if (scanner.damage.length > 0)
+        throw new DamageError(`${file} at ${scanner.damage[0]}: a record is missing`);
+      applyEdits(manifest, edits);
+      records += edits.length;
+    }
+    if (records === 0) throw new DamageError(`${file} holds nothing`);
+    return manifest;
+  } finally {
+    await handle.close();
+  }
+}
+
+/** Atomically replaces the MANIFEST with one that lists only the live tables. The database must be closed. */
+export async function rewriteManifest(manifest: Manifest): Promise<void> {
+  const path = dirname(manifest.file);
+  const temporary = join(path, TEMPORARY_FILE);
+  const handle = await open(temporary, 'w');
+  try {
+    await handle.writeFile(encodeLevelLog(encodeManifest(manifest)));
+    await handle.sync();
+  } finally {
+    await handle.close();
+  }
+  await rename(temporary, manifest.file);
+  await syncFolder(path);
+}
+
+/** Strips the sequence number and type from an internal key. */
+export function userKey(internalKey: string): string {
+  return internalKey.slice(0, -SEQUENCE_BYTES);
+}
+
+function encodeManifest(manifest: Manifest): Buffer {
+  const out = new ByteWriter();
+  out.varint(TAG.comparator).text(COMPARATOR);
+  for (const field of ['logNumber', 'previousLogNumber', 'nextFileNumber', 'lastSequence'] as const)
+    out.varint(TAG[field]).varint(manifest[field]);
+  for (const [number, { level, bytes, smallest, largest }] of manifest.tables) {
+    out.varint(TAG.newTable).varint(level).varint(number).varint(bytes);
+    out.bytes(Buffer.from(smallest, 'latin1')).bytes(Buffer.from(largest, 'latin1'));
+  }
+  return out.finish();
+}
+
+function applyEdits(manifest: Manifest, records: readonly Buffer[]): void {
+  try {
+    for (const record of records) {
+      const input = new VarintReader(record);
+      while (!input.atEnd) applyField(manifest, input);
+    }
+  } catch (why) {
+    throw why instanceof DamageError ? new DamageError(`${manifest.file}: ${why.message}`) : why;
+  }
+}
+
+function applyField(manifest: Manifest, input: VarintReader): void {
+  const tag = input.varint();
+  if (tag === TAG.newTable) {
+    const level = input.varint();
+    const number = input.varint();
+    const bytes = input.varint();
+    manifest.tables.set(number, { level, bytes, smallest: input.latin1(), largest: input.latin1() });
+  } else if (tag === TAG.deletedTable) {
+    input.varint();
+    manifest.tables.delete(input.varint());
+  } else if (tag === TAG.compactPointer) {
+    // The pointer only says where the next compaction of a level starts, so a rewritten MANIFEST can omit it.
+    input.varint();
+    input.skipBytes();
+  } else if (tag === TAG.comparator) input.skipBytes();
+  else if (tag === TAG.logNumber) manifest.logNumber = input.varint();
+  else if (tag === TAG.previousLogNumber) manifest.previousLogNumber = input.varint();
+  else if (tag === TAG.nextFileNumber) manifest.nextFileNumber = input.varint();
+  else if (tag === TAG.lastSequence) manifest.lastSequence = input.varint();
+  else throw new DamageError(`a manifest with a field ${tag}`);
+}

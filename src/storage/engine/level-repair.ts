@@ -1,0 +1,87 @@
+/**
+ * Repairs what google/leveldb#320 may have left in a database that an earlier release wrote (see level-snapshots.ts for the bug).
+ *
+ * - A *split* key has versions in two adjacent tables of one level. It reads correctly now, but the next compaction may invert it.
+ * - An *inverted* key has its old version in a higher level than its new one. A lookup stops at the first level that has the key and returns
+ *   the old version. An iterator merges all levels by sequence number and still returns the new one.
+ *
+ * Writing the iterator's result again fixes both: the new write is above every old version, and replaces each on its way down.
+ *
+ * The old version of an inverted key is the first key of its table, so those keys are checked. Two cases cannot be found here: a later
+ * compaction moved the old version away from the edge of its table, or it already dropped the deletion that hid the old version.
+ */
+import { readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { ClassicLevel } from 'classic-level';
+import { maxOf } from '../../lists.js';
+import { currentManifestName, type Manifest, userKey } from './level-manifest.js';
+import { assertNoReadError } from './level-snapshots.js';
+
+/** Names the newest MANIFEST that needs no repair. Each open starts a new MANIFEST, so a run of an earlier release invalidates the marker. */
+const MARKER_FILE = 'REPAIRED';
+
+export interface SuspectKey {
+  readonly key: Buffer;
+  readonly isSplit: boolean;
+}
+
+/** Returns the keys to check, in order; none if the database was last opened by a release that prevents the bug. */
+export async function findSuspectKeys(path: string, { tables }: Manifest): Promise<SuspectKey[]> {
+  const marker = await readFile(join(path, MARKER_FILE), 'latin1').catch(() => '');
+  if (marker === (await currentManifestName(path))) return [];
+  // Tables of level 0 may overlap, and LevelDB handles that correctly.
+  const sorted = [...tables.values()].filter(({ level }) => level > 0);
+  const deepest = maxOf(
+    sorted.map(({ level }) => level),
+    0,
+  );
+  const lastKeys = new Map<string, number>();
+  for (const { level, largest } of sorted) {
+    const end = `${level}${userKey(largest)}`;
+    lastKeys.set(end, (lastKeys.get(end) ?? 0) + 1);
+  }
+  const suspects = new Map<string, boolean>();
+  for (const { level, smallest, largest } of sorted) {
+    const key = userKey(smallest);
+    const isSplit = (lastKeys.get(`${level}${key}`) ?? 0) > Number(key === userKey(largest));
+    if (isSplit || level < deepest) suspects.set(key, isSplit || suspects.get(key) === true);
+  }
+  return [...suspects.keys()]
+    .sort()
+    .map((key) => ({ key: Buffer.from(key, 'latin1'), isSplit: suspects.get(key)! }));
+}
+
+/**
+ * Rewrites the suspects that are split or inverted, and returns their number. Call it right after opening, before any other use: the
+ * iterator pins the tables as they are, whatever LevelDB compacts meanwhile.
+ */
+export async function repairKeys(
+  database: ClassicLevel<Buffer, Buffer>,
+  suspects: readonly SuspectKey[],
+): Promise<number> {
+  if (suspects.length === 0) return 0;
+  const abort = new AbortController();
+  const iterator = database.iterator({ signal: abort.signal });
+  const batch = database.batch();
+  try {
+    for (const { key, isSplit } of suspects) {
+      iterator.seek(key);
+      const [row] = await iterator.nextv(1);
+      const newest = row?.[0].equals(key) ? row[1] : undefined;
+      // A key that is deleted is always rewritten: a compaction may drop the deletion at any moment.
+      if (newest === undefined) batch.del(key);
+      else if (isSplit || !(await database.get(key))?.equals(newest)) batch.put(key, newest);
+    }
+    await assertNoReadError(iterator, abort);
+  } finally {
+    await iterator.close();
+  }
+  const { length } = batch;
+  await batch.write({ sync: true });
+  return length;
+}
+
+/** Records that the open database needs no repair. The marker is not synced: if it is lost, the check runs again. */
+export async function markRepaired(path: string): Promise<void> {
+  await writeFile(join(path, MARKER_FILE), await currentManifestName(path)).catch(() => {});
+}

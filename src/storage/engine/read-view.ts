@@ -1,0 +1,232 @@
+/**
+ * Point-in-time reads on top of an engine that offers none: copy-on-write, as in a volume snapshot.
+ *
+ * Before a write changes a row that a view has not read yet, the row's old value is saved in an *undo row*. The view's iterators merge the
+ * live rows with the undo rows, and the undo rows win. Undo rows are stored in the engine, so a view needs constant memory however long it is
+ * open and however much is written. It needs at most one undo row for each key of its ranges.
+ *
+ *   undo row   key: the view's prefix | the row's key      value: u8 1 | the old value, or u8 0 if the row did not exist
+ *
+ * Invariant: an undo row is written before or with the first change of its row. An iterator reads the live rows first and the undo rows
+ * second, so it finds the undo row of every change that it has seen.
+ */
+import { invariant } from '../../assert.js';
+import type {
+  Engine,
+  EngineBatch,
+  EngineIterator,
+  EngineRange,
+  EngineWrite,
+  WriteOptions,
+} from './engine.js';
+import { keyAfter } from './rows.js';
+import { EngineReopened } from './steady-engine.js';
+
+/** The place where a view keeps its undo rows. */
+export interface UndoSpace {
+  /** No other row's key starts with this prefix. */
+  readonly prefix: Buffer;
+  /** Whether the view may keep this many bytes of undo rows. If not, it expires. */
+  mayHold(bytes: number): boolean;
+  /** Lets the event loop run during a long batch. */
+  yieldTurn(): Promise<void>;
+  /** Called once, when the undo rows are no longer needed. The owner of the space deletes them. */
+  release(): void;
+}
+
+/** An engine that can also read a range as of one moment. */
+export interface ViewableEngine extends Engine {
+  /** Iterates forward over the rows as they are now. No write to the range may be in flight during this call. */
+  openView(range: EngineRange, undo: UndoSpace): EngineIterator;
+}
+
+/** The view has lost its point in time. The reader must start again with a new view. */
+export class ViewExpired extends Error {
+  override readonly name = 'ViewExpired';
+}
+
+type Row = readonly [key: Buffer, value: Buffer];
+
+/** All rows from the start of a range up to, but excluding, `end`. */
+interface Step {
+  readonly rows: readonly Row[];
+  readonly end: Buffer;
+}
+
+/** Old values are looked up for this many rows of a batch at a time. */
+const LOOKUP_ROWS = 256;
+/** Undo rows beyond this size are written ahead of their batch. Small deletions can have large old values. */
+const UNDO_BYTES_MAX = 4 * 1024 * 1024;
+const ABSENT = Buffer.from([0]);
+const PRESENT = Buffer.from([1]);
+/** Sorts after every row's key. An undo row with this key stops iterators before they walk over the deleted rows of a neighboring range. */
+const FENCE = Buffer.alloc(16, 0xff);
+
+/** The open views of an engine. All writes to the engine must go through `write`. */
+export class ReadViews {
+  private readonly views = new Set<ReadView>();
+
+  constructor(private readonly engine: Engine) {}
+
+  open(undo: UndoSpace): ReadView {
+    const view = new ReadView(this.engine, undo, () => this.views.delete(view));
+    this.views.add(view);
+    return view;
+  }
+
+  write(batch: EngineBatch, options: WriteOptions): Promise<void> {
+    return this.views.size === 0 ? this.engine.write(batch, options) : this.saveAndWrite(batch, options);
+  }
+
+  private async saveAndWrite(batch: EngineBatch, options: WriteOptions): Promise<void> {
+    const views = [...this.views];
+    let undoRows: EngineWrite[] = [];
+    let undoBytes = 0;
+    for (const keys of keysInGroups(batch)) {
+      for (const view of views) {
+        for (const [key, value] of await view.undoRowsFor(keys)) {
+          undoRows.push({ kind: 'put', key, value });
+          undoBytes += key.length + value.length;
+        }
+      }
+      if (undoBytes >= UNDO_BYTES_MAX) {
+        await this.engine.write(undoRows, { ...options, sync: true });
+        [undoRows, undoBytes] = [[], 0];
+      }
+      if (keys.length === LOOKUP_ROWS) await views[0]!.undo.yieldTurn();
+    }
+    const withUndoRows: EngineBatch = {
+      *[Symbol.iterator]() {
+        yield* undoRows;
+        yield* batch;
+      },
+    };
+    await this.engine.write(withUndoRows, options);
+  }
+}
+
+/** One point in time, for one or more disjoint ranges. */
+export class ReadView {
+  /** The part of each range that has not been read yet. */
+  private readonly unread: { from: Buffer; readonly to: Buffer }[] = [];
+  private undoBytes = 0;
+  /** Set when the view has ended. Its iterators reject with this error from then on. */
+  private failure: unknown;
+
+  constructor(
+    private readonly engine: Engine,
+    readonly undo: UndoSpace,
+    private readonly onEnd: () => void,
+  ) {}
+
+  /** Adds a range to the view. All ranges must be added before the next write. Closing any iterator closes the view. */
+  iterate({ from, to, isBackwards, keysOnly }: EngineRange): EngineIterator {
+    invariant(!isBackwards && !keysOnly, 'a view reads whole rows in ascending order');
+    const unread = { from, to };
+    this.unread.push(unread);
+    return {
+      next: async (count) => {
+        while (Buffer.compare(unread.from, to) < 0) {
+          const { rows, end } = await this.readStep({ ...unread }, count);
+          unread.from = end;
+          if (rows.length > 0) return rows;
+        }
+        return [];
+      },
+      close: async () => this.close(),
+    };
+  }
+
+  close(): void {
+    this.end(new ViewExpired('the view is closed'));
+  }
+
+  /** Returns the undo rows that must be written before these keys change. A failure here ends the view and never fails the write. */
+  async undoRowsFor(changed: readonly Buffer[]): Promise<readonly Row[]> {
+    const keys = changed.filter((key) => this.isUnread(key));
+    if (keys.length === 0 || this.failure !== undefined) return [];
+    const undoKeys = keys.map((key) => this.undoKey(key));
+    const values = await this.engine.getMany(keys.concat(undoKeys)).catch((why: unknown) => this.end(why));
+    if (values === undefined || this.failure !== undefined) return [];
+    const rows: Row[] = this.undoBytes === 0 ? [[this.undoKey(FENCE), ABSENT]] : [];
+    for (const [i, undoKey] of undoKeys.entries()) {
+      if (values[keys.length + i] !== undefined) continue;
+      const old = values[i];
+      const value = old === undefined ? ABSENT : Buffer.concat([PRESENT, old]);
+      rows.push([undoKey, value]);
+      this.undoBytes += undoKey.length + value.length;
+    }
+    if (this.undo.mayHold(this.undoBytes)) return rows;
+    this.end(new ViewExpired('the disk has no room for the old values of changed rows'));
+    return [];
+  }
+
+  /** Reads the original rows from the start of the range up to `end`. There may be none, if all rows in that part are new. */
+  private async readStep(range: EngineRange, count: number): Promise<Step> {
+    const live = await this.readOnce(range, count);
+    if (this.undoBytes === 0) return live;
+    const undo = await this.readUndoRows({ from: range.from, to: live.end }, count);
+    const { length } = this.undo.prefix;
+    const end = undo.end.subarray(length);
+    const originals = new Map<string, Row>();
+    for (const row of live.rows)
+      if (Buffer.compare(row[0], end) < 0) originals.set(row[0].toString('latin1'), row);
+    for (const [undoKey, value] of undo.rows) {
+      const key = undoKey.subarray(length);
+      if (value[0] === ABSENT[0]) originals.delete(key.toString('latin1'));
+      else originals.set(key.toString('latin1'), [key, value.subarray(PRESENT.length)]);
+    }
+    const rows = [...originals.values()].sort(([a], [b]) => Buffer.compare(a, b));
+    return rows.length > count ? { rows: rows.slice(0, count), end: rows[count]![0] } : { rows, end };
+  }
+
+  /** Reads up to about `count` undo rows. It asks twice, because a single step does not show that it has reached the end of the range. */
+  private async readUndoRows({ from, to }: EngineRange, count: number): Promise<Step> {
+    const range = { from: this.undoKey(from), to: this.undoKey(to) };
+    const first = await this.readOnce(range, count);
+    if (first.end.equals(range.to)) return first;
+    const second = await this.readOnce({ ...range, from: first.end }, 1);
+    return { rows: first.rows.concat(second.rows), end: second.end };
+  }
+
+  /** Reads one step from the engine. */
+  private async readOnce(range: EngineRange, count: number): Promise<Step> {
+    const iterator = this.engine.iterate(range);
+    try {
+      const rows = await iterator.next(count);
+      if (this.failure !== undefined) throw this.failure;
+      return { rows, end: rows.length === 0 ? range.to : keyAfter(rows.at(-1)![0]) };
+    } catch (why) {
+      if (!(why instanceof EngineReopened)) throw why;
+    } finally {
+      await iterator.close();
+    }
+    // Undo rows survive a reopening of the engine, so the view does too.
+    return this.readOnce(range, count);
+  }
+
+  private isUnread(key: Buffer): boolean {
+    return this.unread.some(({ from, to }) => Buffer.compare(key, from) >= 0 && Buffer.compare(key, to) < 0);
+  }
+
+  private undoKey(key: Buffer): Buffer {
+    return Buffer.concat([this.undo.prefix, key]);
+  }
+
+  private end(why: unknown): undefined {
+    if (this.failure !== undefined) return;
+    this.failure = why;
+    this.onEnd();
+    this.undo.release();
+  }
+}
+
+function* keysInGroups(batch: EngineBatch): Iterable<readonly Buffer[]> {
+  let keys: Buffer[] = [];
+  for (const { key } of batch) {
+    if (keys.push(key) < LOOKUP_ROWS) continue;
+    yield keys;
+    keys = [];
+  }
+  if (keys.length > 0) yield keys;
+}

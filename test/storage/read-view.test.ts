@@ -1,0 +1,157 @@
+/** A view returns the rows of one moment, whatever is written while it is read. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { u32 } from '../../src/bytes.js';
+import { type Random, seededRandom } from '../../src/random.js';
+import { PartedEngine } from '../../src/slot/engine/parted-engine.js';
+import { recordKey, stateRange } from '../../src/slot/model/keys.js';
+import { isDamage } from '../../src/storage/damage.js';
+import type { EngineIterator, EngineWrite } from '../../src/storage/engine/engine.js';
+import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
+import { type UndoSpace, ViewExpired } from '../../src/storage/engine/read-view.js';
+import { allRows, nextRows } from '../../src/storage/engine/rows.js';
+import { sealedRows } from '../../src/storage/engine/sealed-engine.js';
+
+const SYNCED = { sync: true };
+const ROWS = 60;
+const UNDO_ID = 100;
+
+const keyOf = (stateId: number, row: number): Buffer =>
+  recordKey(stateId, { hash14: row, hash32: 0 }, Buffer.from('k'));
+const put = (stateId: number, row: number, value: string | Buffer): EngineWrite => ({
+  kind: 'put',
+  key: keyOf(stateId, row),
+  value: Buffer.from(value),
+});
+const remove = (stateId: number, row: number): EngineWrite => ({ kind: 'delete', key: keyOf(stateId, row) });
+const rest = (view: EngineIterator): Promise<string[]> =>
+  nextRows(view, ROWS, (_key, value) => value.toString());
+
+function undoSpace(stateId = UNDO_ID, bytesMax = Number.POSITIVE_INFINITY): UndoSpace & { releases: number } {
+  return {
+    releases: 0,
+    prefix: u32(stateId),
+    mayHold: (bytes) => bytes <= bytesMax,
+    yieldTurn: async () => {},
+    release() {
+      this.releases++;
+    },
+  };
+}
+
+/** An engine whose operations complete in random order. */
+function shuffledEngine(random: Random): MemoryEngine {
+  const pending: (() => void)[] = [];
+  const schedule = (_label: string, run: () => void): void => {
+    pending.push(run);
+    setImmediate(() => pending.splice(random.below(pending.length), 1)[0]!());
+  };
+  return new MemoryEngine(schedule, undefined, random);
+}
+
+test('views of different moments return their own rows during random writes, also across a split', async () => {
+  for (let seed = 0; seed < 60; seed++) {
+    const random = seededRandom(seed);
+    const engine = new PartedEngine(shuffledEngine(random));
+    let ownerOf = (_row: number): number => 1;
+    const readers: Promise<void>[] = [];
+    const read = async (view: EngineIterator, expected: unknown): Promise<void> => {
+      const rows: unknown[] = [];
+      for (let count = 1; ; count = 1 + random.below(6)) {
+        const step = await view.next(count);
+        assert.ok(step.length <= count);
+        if (step.length === 0) break;
+        rows.push(...step);
+      }
+      await view.close();
+      assert.deepEqual(rows, expected, `seed ${seed}`);
+    };
+    for (let round = 0; round < 24; round++) {
+      const batch = Array.from({ length: random.below(25) }, () => {
+        const row = random.below(ROWS);
+        return random.below(3) === 0
+          ? remove(ownerOf(row), row)
+          : put(ownerOf(row), row, 'v'.repeat(random.below(round + 1)));
+      });
+      await engine.write(batch, SYNCED);
+      if (round === 9) {
+        const left = engine.lay(2, [{ from: 0, to: ROWS / 2, under: 1 }]);
+        await engine.write([...left, ...engine.lay(3, [{ from: ROWS / 2, to: 16_384, under: 1 }])], SYNCED);
+        ownerOf = (row) => (row < ROWS / 2 ? 2 : 3);
+      }
+      if (round % 4 !== 0) continue;
+      const range = stateRange(ownerOf(random.below(ROWS)));
+      const expected = await allRows(engine, range);
+      readers.push(read(engine.openView(range, undoSpace(UNDO_ID + round)), expected));
+    }
+    await Promise.all(readers);
+  }
+});
+
+test('a row is saved once, and only while the view has not read it', async () => {
+  const engine = new PartedEngine(new MemoryEngine());
+  const writeAll = (value: string): Promise<void> =>
+    engine.write(
+      [0, 1, 2].map((row) => put(1, row, value)),
+      SYNCED,
+    );
+  const savedRows = async (): Promise<number> =>
+    (await allRows(engine, { from: u32(UNDO_ID), to: Buffer.concat([u32(UNDO_ID), u32(2)]) })).length;
+  await writeAll('old');
+  const undo = undoSpace();
+  const view = engine.openView(stateRange(1), undo);
+  await view.next(1);
+  for (const value of ['new', 'newer']) await writeAll(value);
+  assert.equal(await savedRows(), 2);
+  assert.deepEqual(await rest(view), ['old', 'old']);
+  await view.close();
+  await view.close();
+  assert.equal(undo.releases, 1);
+});
+
+test('the old values of a large deletion are written ahead in bounded batches', async (t) => {
+  const memory = new MemoryEngine();
+  const engine = new PartedEngine(memory);
+  const rows = Array.from({ length: 2000 }, (_, row) => row);
+  await engine.write(
+    rows.map((row) => put(1, row, Buffer.alloc(8000, row))),
+    SYNCED,
+  );
+  const view = engine.openView(stateRange(1), undoSpace());
+  const write = t.mock.method(memory, 'write');
+  await engine.write(
+    rows.map((row) => remove(1, row)),
+    SYNCED,
+  );
+  for (const call of write.mock.calls) {
+    const bytes = [...call.arguments[0]].reduce(
+      (sum, row) => sum + (row.kind === 'put' ? row.value.length : 0),
+      0,
+    );
+    assert.ok(bytes < 7_000_000, `a batch of ${bytes} bytes`);
+  }
+  assert.deepEqual(
+    await nextRows(view, 3000, (_key, value) => value[0]),
+    rows.map((row) => row % 256),
+  );
+});
+
+test('a view that may not grow expires and releases its space, and the write succeeds', async () => {
+  const engine = new PartedEngine(new MemoryEngine());
+  await engine.write([put(1, 0, 'old'.repeat(100))], SYNCED);
+  const undo = undoSpace(UNDO_ID, 100);
+  const view = engine.openView(stateRange(1), undo);
+  await engine.write([put(1, 0, 'new')], SYNCED);
+  assert.equal(undo.releases, 1);
+  await assert.rejects(view.next(1), ViewExpired);
+  assert.equal(String(await engine.get(keyOf(1, 0))), 'new');
+});
+
+test('a corrupt old value fails the view and not the write that replaces it', async () => {
+  const memory = new MemoryEngine();
+  const engine = new PartedEngine(sealedRows(memory));
+  await memory.write([put(1, 0, 'no checksum')], SYNCED);
+  const view = engine.openView(stateRange(1), undoSpace());
+  await engine.write([put(1, 0, 'new')], SYNCED);
+  await assert.rejects(view.next(1), isDamage);
+});
