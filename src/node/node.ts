@@ -20,7 +20,7 @@ import { SharedPool } from '../slot/state/shared-pool.js';
 import type { Binlog } from '../storage/binlog/binlog.js';
 import { decodeEntries, encodeEntries } from '../storage/binlog/record.js';
 import type { OpenedBinlog } from '../storage/binlog/recovery.js';
-import type { Engine } from '../storage/engine/engine.js';
+import type { ViewableEngine } from '../storage/engine/read-view.js';
 import { Channels } from './channels/channels.js';
 import { Access } from './clients/access.js';
 import { NewDatabases } from './clients/new-databases.js';
@@ -114,7 +114,7 @@ export class Node implements SessionHost {
   private constructor(
     private readonly world: NodeWorld,
     readonly settings: NodeSettings,
-    readonly engine: Engine,
+    readonly engine: ViewableEngine,
     readonly binlog: Binlog,
     readonly replicas: Replicas,
     private readonly pump: Pump<Reply>,

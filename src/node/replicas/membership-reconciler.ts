@@ -5,7 +5,7 @@
 import type { Env } from '../../env.js';
 import type { MemberId } from '../../raft/message.js';
 import type { Checkpointer } from '../../slot/checkpoint/checkpoint.js';
-import type { Engine } from '../../storage/engine/engine.js';
+import type { ViewableEngine } from '../../storage/engine/read-view.js';
 import type { Forwarder } from '../routing/forwarder.js';
 import type { Leaders } from '../routing/leaders.js';
 import { SlotChanges } from '../splits/slot-changes.js';
@@ -21,7 +21,7 @@ export interface MembershipReconcilerParts {
   readonly node: {
     readonly nodeId: number;
     readonly settings: NodeSettings;
-    readonly engine: Engine;
+    readonly engine: ViewableEngine;
     readonly checkpointer: Checkpointer;
     publishedTopology(): TopologyView;
     members(groupId: number): readonly number[];

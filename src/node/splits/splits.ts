@@ -18,13 +18,13 @@ import { keyOf } from '../../slot/model/keys.js';
 import { isBefore, type Position } from '../../slot/model/position.js';
 import type { Step } from '../../slot/model/steps.js';
 import { Survey } from '../../slot/state/survey.js';
-import type { Engine } from '../../storage/engine/engine.js';
+import type { ViewableEngine } from '../../storage/engine/read-view.js';
 import type { NodeSlot } from '../world/node-slot.js';
 import type { WhileLeading } from './while-leading.js';
 
 export interface SplitParts {
   readonly env: Env;
-  readonly engine: Engine;
+  readonly engine: ViewableEngine;
   readonly checkpointer: Checkpointer;
 }
 
@@ -83,12 +83,14 @@ async function surveyOf(
 ): Promise<Survey | undefined> {
   const survey = new Survey(at);
   const { own } = slot.state;
+  const undo = await checkpointer.reserveUndoSpace();
   await checkpointer.exclusive(async () => {
     await checkpointer.writeAlone(slot, slot.reshaping, () => {
       own.survey = survey;
       return [];
     });
-    if (own.survey === survey) survey.open(engine, slot.state.stateId);
+    if (own.survey === survey) survey.open(engine, slot.state.stateId, undo);
+    else undo.release();
   });
   const isWhole = own.survey === survey && (await survey.run(() => pause(env, 0)));
   return isWhole ? survey : undefined;
