@@ -32,6 +32,9 @@ import { RevisionedMap, WatchList } from './in-memory.js';
 const REVISION_KEY = '!revision';
 const RECORD_PREFIX = '=';
 
+/** LevelDB's MANIFEST and LOG grow by about 1 KiB for each MiB written, and are replaced only when the database is opened. */
+const REOPEN_AFTER_BYTES = 1024 * 1024 * 1024;
+
 interface StoredRecord {
   readonly value: string;
   readonly revision: number;
@@ -46,16 +49,18 @@ export class EmbeddedStore implements MetadataStore {
   private tail: Promise<unknown> = Promise.resolve();
   private failed: string | undefined;
   private campaigning = false;
+  private writtenBytes = 0;
 
   private constructor(
     private readonly database: ClassicLevel<string, string>,
     private readonly map: RevisionedMap,
     private readonly env: Env,
+    private readonly reopenAfterBytes: number,
   ) {
     this.watches = new WatchList(env);
   }
 
-  static async open(folder: string, env: Env): Promise<EmbeddedStore> {
+  static async open(folder: string, env: Env, reopenAfterBytes = REOPEN_AFTER_BYTES): Promise<EmbeddedStore> {
     const database = new ClassicLevel<string, string>(folder);
     try {
       await database.open();
@@ -63,7 +68,7 @@ export class EmbeddedStore implements MetadataStore {
       throw new StoreError(openingMessage(folder, error));
     }
     await makeDurable(database, folder);
-    return new EmbeddedStore(database, await readAll(database), env);
+    return new EmbeddedStore(database, await readAll(database), env, reopenAfterBytes);
   }
 
   async get(key: string): Promise<StoreRecord | undefined> {
@@ -130,19 +135,29 @@ export class EmbeddedStore implements MetadataStore {
   }
 
   private async save(changes: readonly StoreChange[]): Promise<void> {
-    const batch = this.database.batch();
-    batch.put(REVISION_KEY, String(this.map.revision + 1));
-    for (const change of changes) {
-      if (change.kind === 'delete') batch.del(RECORD_PREFIX + change.key);
-      else batch.put(RECORD_PREFIX + change.record.key, encodeRecord(change.record));
-    }
     try {
+      if (this.writtenBytes >= this.reopenAfterBytes) await this.reopen();
+      const batch = this.database.batch();
+      batch.put(REVISION_KEY, String(this.map.revision + 1));
+      for (const change of changes) {
+        const key = RECORD_PREFIX + (change.kind === 'delete' ? change.key : change.record.key);
+        const value = change.kind === 'delete' ? undefined : encodeRecord(change.record);
+        if (value === undefined) batch.del(key);
+        else batch.put(key, value);
+        this.writtenBytes += key.length + (value?.length ?? 0);
+      }
       await batch.write({ sync: true });
     } catch (error) {
       this.failed = `metadata could not be written, restart PM when the disk is well: ${String(error)}`;
       this.env.log.error(this.failed);
       throw new StoreError(this.failed);
     }
+  }
+
+  private async reopen(): Promise<void> {
+    this.writtenBytes = 0;
+    await this.database.close();
+    await this.database.open();
   }
 }
 
