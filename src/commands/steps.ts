@@ -101,6 +101,9 @@ export function applyStep(txn: Txn, step: Step): Reply {
       });
     case 'transact':
       return transact(txn, step.txn);
+    // The node computes the digest after the entry is applied.
+    case 'digest':
+      return OK;
     default:
       return readStep(txn, step);
   }

@@ -112,6 +112,7 @@ test('steps that only newer nodes know come back as they were sent', () => {
     { kind: 'listKeys', unit: UNIT, from: 17, count: 3, holdWritesMs: 100 },
     { kind: 'listKeys', unit, from: '17', count: 3, holdWritesMs: 0 },
     { kind: 'compareSlot', unit, mark: '7:1' },
+    { kind: 'digest', from: { row: key('row'), page: 2 ** 31 }, bytes: 4096 },
     { kind: 'confirm', unit },
     {
       kind: 'transact',

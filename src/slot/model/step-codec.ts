@@ -1,6 +1,6 @@
 /**
  * Steps as they are written in the log and between nodes: as commands whose names begin with a zero byte, which no client can send. The
- * earlier release 859279b writes them alike, except for `see`, `seen`, `names`, `quiet` and `transact`. No other file knows these names.
+ * earlier release 859279b writes them alike, except for `see`, `seen`, `names`, `quiet`, `transact` and `digest`. No other file knows these names.
  *
  *   lock   unit terms key ...     terms: 1 or 0, whether it waits | `:` and how many keys, the last ones, are shared; nothing where none is
  *   rows   unit row ...           readRows, or without rows confirm. unit: empty for none
@@ -19,6 +19,7 @@
  *   leave  target
  *   merge  interval groupId lives
  *   transact txn                  JSON
+ *   digest row page bytes         from feature level 7 on
  *
  * The right column names the step (steps.ts) where its written name differs. Intervals, slots and numbers are written as in own-records.ts.
  */
@@ -80,6 +81,8 @@ export function writtenStep(step: Step): Argv {
       return [named('leave'), own.encodeMergeTarget(step.target)];
     case 'transact':
       return [named('transact'), Buffer.from(JSON.stringify(step.txn))];
+    case 'digest':
+      return [named('digest'), step.from.row, ...[step.from.page, step.bytes].map(own.encodeNumber)];
     case 'merge': {
       const numbers = [step.groupId, step.livesBefore].map(own.encodeNumber);
       return [named('merge'), own.encodeInterval(step.interval), ...numbers];
@@ -139,6 +142,10 @@ const READERS: ReadonlyMap<string, (input: Words) => Step> = new Map(
       return { kind: 'merge', interval, groupId, livesBefore };
     },
     transact: (input): Step => ({ kind: 'transact', txn: readJson(input.next()) }),
+    digest: (input): Step => {
+      const from = { row: input.next(), page: own.decodeNumber(input.next()) };
+      return { kind: 'digest', from, bytes: own.decodeNumber(input.next()) };
+    },
   } satisfies Record<string, (input: Words) => Step>),
 );
 

@@ -1,6 +1,6 @@
 /**
  * What a slot is asked, and logs, besides clients' commands: the steps of a unit over several slots (docs/units.md), those of a split or a merge
- * (docs/architecture.md), and transactions on the placement manager's metadata.
+ * (docs/architecture.md), transactions on the placement manager's metadata, and those of the consistency check.
  *
  * A *unit* is a command, script or transaction. Its *home* is the slot whose leader drives it and whose log commits it. Its *effects* are its
  * encoded changes to one slot's keys. A *mark* names a moment at a leader, so that a later step can ask whether keys have changed since.
@@ -8,6 +8,7 @@
  * commands/steps.ts runs the steps, and step-codec.ts encodes them.
  */
 import { ByteReader } from '../../bytes.js';
+import type { RowCursor } from '../../cluster/consistency.js';
 import type { MetadataTxn } from '../../cluster/metadata-slot.js';
 import { nameOf } from './keys.js';
 import type { Lock, LockMode } from './lock-table.js';
@@ -15,7 +16,7 @@ import type { MergeTarget, NewSlot } from './own-records.js';
 import type { Interval } from './position.js';
 import type { ScanPosition } from './txn.js';
 
-export type Step = UnitStep | SlotStep | MetadataStep;
+export type Step = UnitStep | SlotStep | MetadataStep | DigestStep;
 
 /** `unit`: the unit's name, which begins with the group id of its home. */
 export type UnitStep =
@@ -113,6 +114,13 @@ export type SlotStep =
 export interface MetadataStep {
   readonly kind: 'transact';
   readonly txn: MetadataTxn;
+}
+
+/** Asks every replica for the digest of about `bytes` of its rows, as of this entry (node/consistency/digest.ts). It changes nothing. */
+export interface DigestStep {
+  readonly kind: 'digest';
+  readonly from: RowCursor;
+  readonly bytes: number;
 }
 
 const NO_EFFECTS = Buffer.alloc(0);
