@@ -42,6 +42,8 @@ export const SENT_BACK_LEVEL = 6;
 export const RANGE_CHECK_LEVEL = 7;
 /** From this level on, a script may only call commands that the level of its log entry includes. */
 export const SCRIPT_LEVEL_CHECK_LEVEL = 7;
+/** Nodes below it know neither the log entries nor the messages of the replica consistency check. */
+export const CONSISTENCY_CHECK_LEVEL = 7;
 /** Nodes below it don't accept the mark of a traced request. */
 export const TRACES_LEVEL = 4;
 /** Nodes below it ignore users, and let every client do everything. */

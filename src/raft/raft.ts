@@ -241,6 +241,11 @@ export class Raft implements RaftCore {
     if (this.role.kind === 'leader') this.role.replication.hurry();
   }
 
+  /** Sends the commit index to the followers now, instead of with the next entries or heartbeat. */
+  announceCommit(): void {
+    if (this.role.kind === 'leader') this.role.replication.noticeNow();
+  }
+
   suspectLeader(leader: MemberId, delayMs: number, nowMs: number): void {
     const { state } = this;
     state.observe(nowMs);

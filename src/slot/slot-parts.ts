@@ -9,6 +9,7 @@ import type { BlockedChannels } from './blocked/clients.js';
 import type { Checkpointer } from './checkpoint/checkpoint.js';
 import type { Group } from './model/group.js';
 import type { StateMachine } from './model/machine.js';
+import type { DigestStep } from './model/steps.js';
 import type { Notice } from './model/txn.js';
 import type { RequestSettings } from './requests/served-slot.js';
 import type { SlotSnapshots } from './snapshot/install.js';
@@ -101,6 +102,8 @@ export type SlotEvent =
   | { readonly kind: 'entryApplied'; readonly entry: BinlogEntry }
   /** A split or a merge is applied: the slot waits until the node has handed over its rows, or taken in the other slot's. */
   | { readonly kind: 'handoverDue' }
+  /** A digest entry has just been applied; in an async group it may not be committed yet. */
+  | { readonly kind: 'digestDue'; readonly step: DigestStep }
   | AsyncEvent
   /** The slot can't go on: its data is damaged, or a disk has failed. */
   | { readonly kind: 'failed'; readonly why: unknown };

@@ -468,6 +468,9 @@ export class Slot<R>
   entryApplied(entry: BinlogEntry, run: EntryRun<R> | undefined): void {
     if (run !== undefined) this.clock.observe(run.entry.timeMs);
     if (run !== undefined && this.isLeader) this.shared.figures.keysExpired += run.expired;
+    const first = run?.entry.groups[0];
+    if (first?.kind === 'step' && first.step.kind === 'digest')
+      this.report({ kind: 'digestDue', step: first.step });
     this.serving.applied(entry, run);
   }
 

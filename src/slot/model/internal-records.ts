@@ -24,6 +24,10 @@ export class InternalRecords {
     return this.dirty.size > 0;
   }
 
+  get dirtyNames(): Iterable<string> {
+    return this.dirty.keys();
+  }
+
   get(name: string): Buffer | undefined {
     return this.rows.get(name);
   }

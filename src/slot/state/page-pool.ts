@@ -123,6 +123,13 @@ export class PagePool {
     return cached.content;
   }
 
+  /** The newest version of each page of a live generation that the engine may not hold yet. */
+  unwritten({ name }: Generation): ReadonlyMap<PageNumber, CachedPage> {
+    const pages = new Map(this.frozen?.shelves.get(name)?.pages);
+    for (const [page, cached] of this.shelves.get(name)?.dirty ?? []) pages.set(page, cached);
+    return pages;
+  }
+
   holdsAll({ name }: Generation): boolean {
     return this.shelves.get(name)?.whole === true;
   }

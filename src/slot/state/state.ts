@@ -86,6 +86,8 @@ export class SlotState {
   private recordsBytes = 0;
   /** Changes whenever the engine's content may have changed, which invalidates loads under way. (Not the generation of a large key.) */
   generation = 0;
+  /** Counts calls of `freeze`. Until it changes, the engine gets no change of this state that is applied later than now. */
+  freezes = 0;
   readonly options: StateOptions;
 
   constructor(
@@ -263,6 +265,7 @@ export class SlotState {
   /** Freezes everything dirty, to be written by one checkpoint. */
   freeze(): FrozenState {
     invariant(this.frozen === undefined, 'two freezes of one state');
+    this.freezes++;
     const { stateId, abandoned: abandonedStateIds, dirty: cachedRecords } = this;
     const internal = this.internal.freeze();
     this.frozen = { stateId, abandonedStateIds, cachedRecords, pages: this.pages.freeze(), internal };
@@ -332,6 +335,11 @@ export class SlotState {
         if (this.cachedRecords.get(cached.name) === cached) yield cached;
     }
     yield* this.dirty.between(from, to);
+  }
+
+  /** The names of the internal records that the engine may not hold as they are now. */
+  unwrittenInternalNames(): readonly string[] {
+    return [...(this.frozen?.internal.keys() ?? []), ...this.internal.dirtyNames];
   }
 
   /** Ends a walk early enough to include only about `count` unwritten records: merging them with the engine's rows takes time, too. */
