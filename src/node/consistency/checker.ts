@@ -1,0 +1,235 @@
+/**
+ * The replica consistency check. It finds replicas whose data has silently diverged, whatever the cause, and has them rebuilt.
+ *
+ * A *pass* over a slot is a series of *steps*. In each step the leader logs an entry that names a small range of rows. Every replica computes
+ * that range's digest as of the entry (digest.ts), and the leader compares the digests (verdict.ts). Passes run in the background
+ * (schedule.ts), and on request for `talus verify`.
+ *
+ * Limits: a majority that holds the same wrong data wins, and learners are not compared until they vote.
+ */
+import type { Mismatch, Pass, PassRequest } from '../../cluster/consistency.js';
+import { CONSISTENCY_CHECK_LEVEL } from '../../cluster/features.js';
+import type { MemberId } from '../../raft/message.js';
+import type { Lane, NodeId } from '../../rpc/transport.js';
+import { nodeOf } from '../../slot/model/descriptor.js';
+import { textOf } from '../../slot/model/position.js';
+import type { NodeSlot } from '../world/node-slot.js';
+import type { CheckerDeps } from './deps.js';
+import type { RangeDigest } from './digest.js';
+import { Findings, mismatchOf } from './findings.js';
+import { LocalDigests } from './local-digests.js';
+import {
+  type Answer,
+  type CheckMessage,
+  decodeCheckMessage,
+  encodeCheckMessage,
+  isCheckMessage,
+} from './messages.js';
+import { Round } from './round.js';
+import { Schedule } from './schedule.js';
+import { type Finding, judge } from './verdict.js';
+
+/** How often a step is repeated for a replica that skipped it. After that the pass goes on without that replica. */
+const RETRIES_MAX = 20;
+/** How long one request of `talus verify` keeps taking steps before it reports its progress. */
+const REQUEST_MS = 500;
+const ABSENT: Answer = { kind: 'absent' };
+
+export class ConsistencyChecker {
+  readonly digests: LocalDigests;
+  /** Counts passes that this node finished as a leader, and the mismatches that it found. */
+  readonly stats = { passes: 0, mismatches: 0 };
+  private readonly findings: Findings;
+  private readonly schedule: Schedule;
+  /** The step in progress for each group. */
+  private readonly rounds = new Map<number, Round>();
+
+  constructor(private readonly deps: CheckerDeps) {
+    this.digests = new LocalDigests(deps.env, deps.engine);
+    this.findings = new Findings(deps);
+    this.schedule = new Schedule(deps, (slot, pass) => this.step(slot, pass));
+  }
+
+  /** The mismatches of this node's slots that no clean pass has followed yet. */
+  get mismatches(): readonly Mismatch[] {
+    return this.findings.mismatches;
+  }
+
+  start(): void {
+    this.schedule.start();
+  }
+
+  close(): void {
+    this.schedule.close();
+    for (const round of this.rounds.values()) round.end();
+  }
+
+  /** Continues a pass without pacing. Returns undefined if this node cannot check the slot now. */
+  async continuePass({ groupId, keysOf, pass }: PassRequest): Promise<Pass | undefined> {
+    const { env, replicas } = this.deps;
+    const slot = replicas.get(groupId);
+    if (slot === undefined) return undefined;
+    const { own, order } = slot.state;
+    const untilMs = env.monotonicMs() + REQUEST_MS;
+    let latest: Pass | undefined;
+    while (!latest?.isDone && env.monotonicMs() < untilMs && textOf(own.all ?? order.whole) === keysOf) {
+      const next = await this.step(slot, latest ?? pass);
+      if (next === undefined) break;
+      latest = next;
+    }
+    return latest;
+  }
+
+  /** Handles a peer's message. Returns false if it is not one of the check's. */
+  received(from: NodeId, lane: Lane, bytes: Buffer): boolean {
+    if ((lane !== 'request' && lane !== 'reply') || !isCheckMessage(bytes)) return false;
+    this.handle(from, decodeCheckMessage(bytes));
+    return true;
+  }
+
+  private handle(from: NodeId, message: CheckMessage): void {
+    const { groupId, index, term } = message;
+    const slot = this.deps.replicas.get(groupId);
+    if (message.kind === 'ask') {
+      const { memberId } = message;
+      const reply = (answer: Answer): void =>
+        void this.send(from, 'reply', { kind: 'answer', groupId, index, term, memberId, answer });
+      if (slot?.descriptor.memberId !== memberId || this.findings.isQuarantined(slot)) reply(ABSENT);
+      else this.digests.ask(slot, message, reply);
+    } else if (message.kind === 'answer') {
+      const round = this.rounds.get(groupId);
+      if (round?.entry.index === index && round.entry.term === term)
+        round.add(message.memberId, message.answer);
+    } else if (slot?.raft.term === term) {
+      // A deposed leader's order is ignored: its successor may be counting on this replica for a majority.
+      if (message.kind === 'finding') this.findings.add(slot, message.finding);
+      else this.findings.clear(slot, index);
+    }
+  }
+
+  /** Takes one step of a pass. Returns undefined if this node cannot check the slot now. */
+  private async step(slot: NodeSlot, pass: Pass): Promise<Pass | undefined> {
+    const { groupId, memberId } = slot.descriptor;
+    while (this.rounds.has(groupId)) await this.rounds.get(groupId)!.ended;
+    if (!this.mayCheck(slot)) return undefined;
+    const { stepBytes } = this.deps.node.settings.verify;
+    const from = { row: pass.row, page: pass.page };
+    if (!slot.serving.proposals.proposeOwn({ kind: 'digest', from, bytes: stepBytes })) return undefined;
+    slot.raft.hurry();
+    slot.wake();
+    const round = this.startRound(slot, pass);
+    let own: RangeDigest | undefined;
+    this.digests.ask(slot, round.entry, (result) => {
+      if (result.kind === 'digest') own = result;
+      round.add(memberId, result);
+      // Followers of an idle slot would otherwise learn of the commit only with the next heartbeat.
+      slot.raft.announceCommit();
+      if (!slot.isClosed) slot.wake();
+    });
+    await round.ended;
+    this.rounds.delete(groupId);
+    if (!this.mayCheck(slot) || slot.raft.term !== round.entry.term) return undefined;
+    if (round.isWorthRepeating && pass.retries < RETRIES_MAX) return { ...pass, retries: pass.retries + 1 };
+    return round.hashes.has(memberId) ? this.conclude(slot, pass, round, own) : undefined;
+  }
+
+  /** Slots are left alone while their members change jointly, and during a split or a merge, which relies on every replica. */
+  private mayCheck(slot: NodeSlot): boolean {
+    const { node } = this.deps;
+    if (node.stopping || node.topology().featureLevel < CONSISTENCY_CHECK_LEVEL) return false;
+    if (slot.isClosed || !slot.isLeaderUpToDate || this.findings.isQuarantined(slot)) return false;
+    const { voters, votersOutgoing } = slot.status.configuration;
+    const isStable = votersOutgoing.length === 0 && !slot.reshaping.isBusy && !slot.reshaping.isHeld;
+    return isStable && voters.includes(slot.descriptor.memberId);
+  }
+
+  /** Asks the other voters for their digests at the entry that was just proposed. */
+  private startRound(slot: NodeSlot, { startIndex, checkedNodeIds }: Pass): Round {
+    const { env, node } = this.deps;
+    const { groupId, memberId: self } = slot.descriptor;
+    const { lastIndex: index, term, configuration } = slot.status;
+    const { voters } = configuration;
+    const awaited = voters.filter(
+      (member) => startIndex === 0 || member === self || checkedNodeIds.includes(nodeOf(member)),
+    );
+    const round = new Round(env, node.settings.router.requestTimeoutMs, { index, term }, voters, awaited);
+    this.rounds.set(groupId, round);
+    for (const memberId of voters.filter((member) => member !== self)) {
+      const nodeId = nodeOf(memberId);
+      const question = { kind: 'ask', groupId, index, term, memberId } as const;
+      if (!node.isReachable(nodeId) || !this.send(nodeId, 'request', question)) round.add(memberId, ABSENT);
+    }
+    return round;
+  }
+
+  /** Acts on a round's digests and advances the pass. `own` is undefined if the leader could not read its rows. */
+  private conclude(slot: NodeSlot, before: Pass, round: Round, own: RangeDigest | undefined): Pass {
+    const { voters } = slot.status.configuration;
+    const { entry, hashes } = round;
+    const verdict = judge({ index: entry.index, voters, hashes }, this.findings.of(slot));
+    let { mismatch } = before;
+    // A diverged slot may differ in every range. Within a pass, only news is logged and counted.
+    if (verdict.kind === 'mismatch' && (verdict.finding.hasMajority || mismatch?.hasMajority !== false)) {
+      this.logMismatch(slot, verdict.finding, before, round);
+      if (mismatch?.hasMajority !== false) mismatch = mismatchOf(slot, verdict.finding);
+    }
+    if (verdict.kind !== 'equal') {
+      this.broadcast(slot, verdict.finding.index, { kind: 'finding', finding: verdict.finding });
+      this.findings.add(slot, verdict.finding);
+    }
+    // An outvoted leader's range may have ended at the wrong row, so its successor repeats the step.
+    if (this.findings.isQuarantined(slot)) return { ...before, mismatch };
+    const answered = [...hashes.keys()].map(nodeOf);
+    const pass: Pass = {
+      ...{ ...before, ...own?.next, mismatch, retries: 0, isDone: own?.next === undefined },
+      ...{ rows: before.rows + (own?.rows ?? 0), bytes: before.bytes + (own?.bytes ?? 0) },
+      startIndex: before.startIndex || entry.index,
+      checkedNodeIds: answered.filter((id) => before.startIndex === 0 || before.checkedNodeIds.includes(id)),
+    };
+    if (pass.isDone) this.finish(slot, pass);
+    return pass;
+  }
+
+  private finish(slot: NodeSlot, pass: Pass): void {
+    this.stats.passes++;
+    const { voters } = slot.status.configuration;
+    const isComplete = voters.every((member) => pass.checkedNodeIds.includes(nodeOf(member)));
+    const isClean = isComplete && pass.mismatch === null;
+    this.schedule.passFinished(slot, isClean);
+    if (!isClean) return;
+    this.broadcast(slot, pass.startIndex, { kind: 'clean' });
+    this.findings.clear(slot, pass.startIndex);
+  }
+
+  private logMismatch(slot: NodeSlot, finding: Finding, { row, page }: Pass, { answers }: Round): void {
+    this.stats.mismatches++;
+    const { groupId, tableId } = slot.descriptor;
+    const digests = [...answers].map(([member, answer]: readonly [MemberId, Answer]) => ({
+      nodeId: nodeOf(member),
+      digest:
+        answer.kind === 'digest' ? answer.hash : answer.kind === 'unreadable' ? answer.reason : answer.kind,
+    }));
+    const { index, nodeIds } = finding;
+    // The first bytes locate the range in a table by hash. The rest of the row is a client's key, which does not belong in a log.
+    const from = { row: row.toString('hex', 0, 6), page };
+    const message = finding.hasMajority
+      ? 'replicas have diverged; the minority is quarantined and will be rebuilt'
+      : 'replicas have diverged and no majority agrees; nothing is repaired';
+    this.deps.env.log.error(message, { groupId, tableId, index, nodeIds, from, digests });
+  }
+
+  private broadcast(
+    slot: NodeSlot,
+    index: number,
+    body: { readonly kind: 'clean' } | { readonly kind: 'finding'; readonly finding: Finding },
+  ): void {
+    const { groupId, memberId: self } = slot.descriptor;
+    const { term, configuration } = slot.status;
+    for (const member of configuration.voters)
+      if (member !== self) this.send(nodeOf(member), 'request', { ...body, groupId, term, index });
+  }
+
+  private send(to: NodeId, lane: Lane, message: CheckMessage): boolean {
+    return this.deps.transport.send(to, lane, encodeCheckMessage(message));
+  }
+}

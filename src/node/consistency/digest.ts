@@ -1,0 +1,158 @@
+/**
+ * Computes the digest of a range of a replica's rows as of its applied index, while the replica goes on applying.
+ *
+ * A range starts at a cursor and ends when a budget of bytes is spent, so equal replicas end at the same row without having to agree on it
+ * first. The order is: each record followed by the pages of its value, then the expiry index, then the internal records and the key count.
+ * A range may end within a large value.
+ *
+ * The digest depends only on the log. It leaves out what replicas may hold differently: state ids, the meta row, reclaim rows, and pages
+ * that no record refers to.
+ *
+ * No engine snapshot is needed. The unwritten rows are captured at the start (unwritten-rows.ts), and they cover whatever a checkpoint in
+ * flight writes. All other rows stay as they are until the state is frozen again or replaced; if that happens first, there is no digest.
+ *
+ * Replicas of different releases compare these digests: a change to the order, the costs or the hashed bytes needs a new feature level.
+ */
+import { createHash } from 'node:crypto';
+import { ByteWriter, FormatError } from '../../bytes.js';
+import type { RowCursor } from '../../cluster/consistency.js';
+import type { Generation } from '../../slot/model/body.js';
+import {
+  expiryRange,
+  internalRange,
+  keyInState,
+  keyWithoutState,
+  recordRangeEnd,
+  stateRange,
+} from '../../slot/model/keys.js';
+import { generationRange, pageKey, pageOfKey } from '../../slot/model/page-keys.js';
+import type { DigestStep } from '../../slot/model/steps.js';
+import { generationOf } from '../../slot/state/cached-record.js';
+import { decodeRecord } from '../../slot/state/record.js';
+import type { SlotState } from '../../slot/state/state.js';
+import { isDamage } from '../../storage/damage.js';
+import type { Engine, EngineRange } from '../../storage/engine/engine.js';
+import { canonicalPage, costOf, mergedRows, type Overlay } from './rows.js';
+import { UnwrittenRows } from './unwritten-rows.js';
+
+export interface RangeDigest {
+  readonly kind: 'digest';
+  /** SHA-256, in hex. */
+  readonly hash: string;
+  /** Where the next range starts; undefined at the end of the slot. */
+  readonly next: RowCursor | undefined;
+  readonly rows: number;
+  readonly bytes: number;
+}
+
+export type DigestResult =
+  | RangeDigest
+  /** A row failed its checksum or could not be decoded. */
+  | { readonly kind: 'unreadable'; readonly reason: string }
+  /** The replica has no digest for this index. It may have one for a later index. */
+  | { readonly kind: 'skipped' };
+
+const FIRST_BUFFER_BYTES = 64 * 1024;
+
+export const SKIPPED = { kind: 'skipped' } as const;
+
+/** The state must be between two entries when this is called. Rejects if the engine fails for a reason other than damage. */
+export async function digestRange(
+  engine: Pick<Engine, 'iterate'>,
+  state: SlotState,
+  step: Pick<DigestStep, 'from' | 'bytes'>,
+): Promise<DigestResult> {
+  const { stateId, freezes } = state;
+  const result = await new RangeHasher(engine, state, step).run().catch((error: unknown): DigestResult => {
+    if (!isDamage(error) && !(error instanceof FormatError)) throw error;
+    return { kind: 'unreadable', reason: error.message };
+  });
+  return state.stateId === stateId && state.freezes === freezes ? result : SKIPPED;
+}
+
+class RangeHasher {
+  private readonly stateId: number;
+  private readonly keyCount: number;
+  private readonly cursor: RowCursor;
+  private readonly unwritten: UnwrittenRows;
+  private readonly hashed = new ByteWriter(FIRST_BUFFER_BYTES);
+  private budget: number;
+  private rows = 0;
+  private bytes = 0;
+
+  constructor(
+    private readonly engine: Pick<Engine, 'iterate'>,
+    state: SlotState,
+    { from, bytes }: Pick<DigestStep, 'from' | 'bytes'>,
+  ) {
+    this.stateId = state.stateId;
+    this.keyCount = state.keys;
+    this.cursor = from;
+    this.budget = bytes;
+    this.unwritten = new UnwrittenRows(state, from, bytes);
+  }
+
+  async run(): Promise<RangeDigest> {
+    const { stateId, unwritten } = this;
+    const records = { from: stateRange(stateId).from, to: recordRangeEnd(stateId) };
+    const next =
+      (await this.hashArea(records, unwritten.records, (value) => generationOf(decodeRecord(value)))) ??
+      (await this.hashArea(expiryRange(stateId), unwritten.expiries)) ??
+      (await this.hashArea(internalRange(stateId), unwritten.internal));
+    if (next === undefined) this.hashed.varint(this.keyCount);
+    const hash = createHash('sha256').update(this.hashed.finish()).digest('hex');
+    return { kind: 'digest', hash, next, rows: this.rows, bytes: this.bytes };
+  }
+
+  /** Returns the cursor at which the budget ran out, or undefined at the end of the area. */
+  private async hashArea(
+    area: EngineRange,
+    overlay: Overlay,
+    generationIn?: (value: Buffer) => Generation | undefined,
+  ): Promise<RowCursor | undefined> {
+    const resumed = keyInState(this.stateId, this.cursor.row);
+    if (resumed.compare(area.to) >= 0) return undefined;
+    const from = resumed.compare(area.from) > 0 ? resumed : area.from;
+    let isFirst = true;
+    for await (const batch of mergedRows(this.engine, { from, to: area.to }, overlay)) {
+      for (const [key, value] of batch) {
+        // The previous range ended at the cursor's row. It is read again for its remaining pages, and is free so that each range advances.
+        const isResumed = isFirst && key.equals(resumed);
+        isFirst = false;
+        this.hash(key, value);
+        if (!isResumed && !this.spend(key, value)) return { row: keyWithoutState(key), page: 0 };
+        const generation = generationIn?.(value);
+        const page = generation && (await this.hashPages(generation, isResumed ? this.cursor.page : 0));
+        if (page !== undefined) return { row: keyWithoutState(key), page };
+      }
+    }
+    return undefined;
+  }
+
+  /** Returns the page at which to resume if the budget ran out. */
+  private async hashPages(generation: Generation, firstPage: number): Promise<number | undefined> {
+    const { engine, stateId, unwritten } = this;
+    const range = { ...generationRange(stateId, generation), from: pageKey(stateId, generation, firstPage) };
+    for await (const batch of mergedRows(engine, range, unwritten.pagesOf(generation))) {
+      for (const [key, encoded] of batch) {
+        const page = pageOfKey(key);
+        const value = canonicalPage(page, encoded);
+        this.hash(key, value);
+        if (!this.spend(key, value)) return page + 1;
+      }
+    }
+    return undefined;
+  }
+
+  private hash(key: Buffer, value: Buffer): void {
+    this.hashed.bytes(keyWithoutState(key)).bytes(value);
+  }
+
+  /** Returns false once the budget is spent. */
+  private spend(key: Buffer, value: Buffer): boolean {
+    this.rows++;
+    this.bytes += key.length + value.length;
+    this.budget -= costOf(key, value);
+    return this.budget > 0;
+  }
+}

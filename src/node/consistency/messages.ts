@@ -1,0 +1,102 @@
+/**
+ * The messages of the consistency check. A leader sends on the request lane, and replicas answer on the reply lane of the same connection.
+ *
+ *   u8 86 | u8 kind | varint groupId | varint term | varint index | ...
+ *     ask      varint memberId: asks that member for its digest at the entry with this index and term
+ *     answer   varint memberId | u8 outcome | text: the hash, or why the rows are unreadable
+ *     finding  u8 hasMajority | list nodeIds | list condemned | u8 1 and list witnesses, or u8 0. A list is a varint count and varints
+ *     clean    nothing more: a pass that started at this index found all voters equal
+ *
+ * The first byte distinguishes them from forwarded requests and Pub/Sub frames. They are sent only from feature level 7 on.
+ */
+import { ByteReader, ByteWriter, FormatError } from '../../bytes.js';
+import type { MemberId } from '../../raft/message.js';
+import { decodeList } from '../../slot/model/lists.js';
+import type { Finding } from './verdict.js';
+
+const TAG = 86;
+
+/** A replica's answer. `absent`: the node has no such member, or the member is being quarantined. */
+export type Answer =
+  | { readonly kind: 'digest'; readonly hash: string }
+  | { readonly kind: 'unreadable'; readonly reason: string }
+  | { readonly kind: 'skipped' | 'absent' };
+
+export type CheckMessage = { readonly groupId: number; readonly term: number; readonly index: number } & (
+  | { readonly kind: 'ask'; readonly memberId: MemberId }
+  | { readonly kind: 'answer'; readonly memberId: MemberId; readonly answer: Answer }
+  | { readonly kind: 'finding'; readonly finding: Finding }
+  | { readonly kind: 'clean' }
+);
+
+/** In the order of their codes: append only. */
+const KINDS = ['ask', 'answer', 'finding', 'clean'] as const;
+const OUTCOMES = ['digest', 'unreadable', 'skipped', 'absent'] as const;
+
+export function isCheckMessage(bytes: Buffer): boolean {
+  return bytes[0] === TAG;
+}
+
+export function encodeCheckMessage(message: CheckMessage): Buffer {
+  const out = new ByteWriter().u8(TAG).u8(KINDS.indexOf(message.kind));
+  out.varint(message.groupId).varint(message.term).varint(message.index);
+  if (message.kind === 'ask') out.varint(message.memberId);
+  if (message.kind === 'answer') {
+    const { answer } = message;
+    const text = answer.kind === 'digest' ? answer.hash : answer.kind === 'unreadable' ? answer.reason : '';
+    out.varint(message.memberId).u8(OUTCOMES.indexOf(answer.kind)).text(text);
+  }
+  if (message.kind === 'finding') {
+    const { hasMajority, nodeIds, condemned, witnesses } = message.finding;
+    writeList(out.u8(hasMajority ? 1 : 0), nodeIds);
+    writeList(out, condemned);
+    out.u8(witnesses === undefined ? 0 : 1);
+    if (witnesses !== undefined) writeList(out, witnesses);
+  }
+  return out.finish();
+}
+
+/** Throws FormatError. */
+export function decodeCheckMessage(bytes: Buffer): CheckMessage {
+  const input = new ByteReader(bytes, 1);
+  const message = readMessage(input);
+  input.end();
+  return message;
+}
+
+function readMessage(input: ByteReader): CheckMessage {
+  const code = input.u8();
+  const kind = KINDS[code];
+  const head = { groupId: input.varint(), term: input.varint(), index: input.varint() };
+  switch (kind) {
+    case 'ask':
+      return { ...head, kind, memberId: input.varint() };
+    case 'answer':
+      return { ...head, kind, memberId: input.varint(), answer: readAnswer(input) };
+    case 'finding': {
+      const [hasMajority, nodeIds, condemned] = [input.u8() === 1, readList(input), readList(input)];
+      const witnesses = input.u8() === 1 ? readList(input) : undefined;
+      return { ...head, kind, finding: { index: head.index, hasMajority, nodeIds, condemned, witnesses } };
+    }
+    case 'clean':
+      return { ...head, kind };
+    default:
+      throw new FormatError(`consistency check message of kind ${code}`);
+  }
+}
+
+function readAnswer(input: ByteReader): Answer {
+  const [code, text] = [input.u8(), input.text()];
+  const kind = OUTCOMES[code];
+  if (kind === undefined) throw new FormatError(`consistency check answer of kind ${code}`);
+  return kind === 'digest' ? { kind, hash: text } : kind === 'unreadable' ? { kind, reason: text } : { kind };
+}
+
+function writeList(out: ByteWriter, numbers: readonly number[]): void {
+  out.varint(numbers.length);
+  for (const number of numbers) out.varint(number);
+}
+
+function readList(input: ByteReader): readonly number[] {
+  return decodeList(input, () => input.varint());
+}

@@ -1,0 +1,57 @@
+/** Collects the voters' answers for one digest entry, on the leader. */
+import type { Env, Timer } from '../../env.js';
+import type { MemberId } from '../../raft/message.js';
+import type { LogPlace } from '../../slot/apply/applier.js';
+import type { Answer } from './messages.js';
+
+export class Round {
+  readonly answers = new Map<MemberId, Answer>();
+  /** Resolves when enough answers have come, or at the timeout. */
+  readonly ended: Promise<void>;
+  private resolve!: () => void;
+  private readonly timer: Timer;
+
+  /** `awaited`: the voters that are always waited for. The others lagged earlier in the pass, and are waited for only to break a tie. */
+  constructor(
+    env: Env,
+    timeoutMs: number,
+    readonly entry: LogPlace,
+    private readonly voters: readonly MemberId[],
+    private readonly awaited: readonly MemberId[],
+  ) {
+    this.ended = new Promise((resolve) => {
+      this.resolve = resolve;
+    });
+    this.timer = env.after(timeoutMs, this.resolve);
+  }
+
+  /** The digests so far; undefined for a voter that could not read its rows. */
+  get hashes(): ReadonlyMap<MemberId, string | undefined> {
+    const hashes = new Map<MemberId, string | undefined>();
+    for (const [member, answer] of this.answers) {
+      if (answer.kind === 'digest') hashes.set(member, answer.hash);
+      else if (answer.kind === 'unreadable') hashes.set(member, undefined);
+    }
+    return hashes;
+  }
+
+  /** Whether a repetition of the step may bring a digest that is missing now. */
+  get isWorthRepeating(): boolean {
+    return this.needed.some((member) => this.answers.get(member)?.kind === 'skipped');
+  }
+
+  add(member: MemberId, answer: Answer): void {
+    this.answers.set(member, answer);
+    if (this.needed.every((voter) => this.answers.has(voter))) this.end();
+  }
+
+  end(): void {
+    this.timer.cancel();
+    this.resolve();
+  }
+
+  private get needed(): readonly MemberId[] {
+    const distinct = new Set(this.hashes.values());
+    return distinct.size > 1 || distinct.has(undefined) ? this.voters : this.awaited;
+  }
+}

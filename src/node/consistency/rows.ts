@@ -1,0 +1,60 @@
+/** Rows as the consistency check sees them: the engine's rows under an overlay of unwritten ones, and what each row costs. */
+import { isSparse } from '../../slot/state/sparse-pages.js';
+import { bytesOf } from '../../slot/tree/byte-list.js';
+import { decodePage } from '../../slot/tree/page.js';
+import type { Engine, EngineRange } from '../../storage/engine/engine.js';
+
+export type Row = readonly [key: Buffer, value: Buffer];
+
+/** The unwritten changes to a range of rows. */
+export interface Overlay {
+  /** The rows that exist, in key order. */
+  readonly rows: readonly Row[];
+  /** Whether the engine's row with this key was replaced or deleted. */
+  hides(key: Buffer): boolean;
+}
+
+export const NO_OVERLAY: Overlay = { rows: [], hides: () => false };
+
+/** Added to each row's size, because handling a small row takes about as long as hashing this many bytes of a large one. */
+export const ROW_COST_BYTES = 256;
+/** Rows requested from the engine at a time. The engine also limits their bytes. */
+const READ_ROWS = 256;
+
+/** The part of a step's budget that a row uses. */
+export function costOf(key: Buffer, value: Buffer): number {
+  return ROW_COST_BYTES + key.length + value.length;
+}
+
+/** A page's bytes for hashing. A sparse page means the same with or without its trailing zeros, so they are dropped. */
+export function canonicalPage(page: number, encoded: Buffer): Buffer {
+  const content = isSparse(page) ? decodePage(encoded) : undefined;
+  if (content?.kind !== 'leaf') return encoded;
+  const bytes = bytesOf(content.strings);
+  let end = bytes.length;
+  while (end > 0 && bytes[end - 1] === 0) end--;
+  return bytes.subarray(0, end);
+}
+
+/** Yields the rows of a range in key order, in batches. They bypass the buffer pool, so reading them evicts nothing. */
+export async function* mergedRows(
+  engine: Pick<Engine, 'iterate'>,
+  range: EngineRange,
+  { rows, hides }: Overlay,
+): AsyncGenerator<readonly Row[]> {
+  const iterator = engine.iterate(range);
+  let at = 0;
+  try {
+    for (let read = await iterator.next(READ_ROWS); read.length > 0; read = await iterator.next(READ_ROWS)) {
+      const batch: Row[] = [];
+      for (const row of read) {
+        while (at < rows.length && rows[at]![0].compare(row[0]) <= 0) batch.push(rows[at++]!);
+        if (!hides(row[0])) batch.push(row);
+      }
+      yield batch;
+    }
+  } finally {
+    await iterator.close();
+  }
+  yield rows.slice(at);
+}

@@ -1,0 +1,185 @@
+/**
+ * Captures the rows that a replica has changed in memory and that its engine may not hold yet. Laid over the engine's rows, they give the
+ * state at the applied index, whenever the last checkpoint was.
+ *
+ * Clean cached records and pages are ignored on purpose: the check must see what the engine returns for them.
+ *
+ * The capture is synchronous, so it has to be small. It proceeds in the order of the digest (digest.ts), and stops once the captured rows
+ * alone fill the step's budget, because the digest cannot get past that point.
+ */
+import type { RowCursor } from '../../cluster/consistency.js';
+import type { Generation } from '../../slot/model/body.js';
+import {
+  expiryKey,
+  expiryRange,
+  internalKey,
+  internalRange,
+  keyInState,
+  keyOf,
+  nameOf,
+  parseExpiryKey,
+  parseInternalKey,
+  parseRecordKey,
+  positionOf,
+  recordKey,
+  recordRangeEnd,
+  recordRangeStart,
+} from '../../slot/model/keys.js';
+import { pageKey, pageOfKey } from '../../slot/model/page-keys.js';
+import type { ScanPosition } from '../../slot/model/txn.js';
+import { type CachedRecord, dueOf, generationOf, placeOfRecord } from '../../slot/state/cached-record.js';
+import type { Due } from '../../slot/state/expiry.js';
+import { encodeRecord } from '../../slot/state/record.js';
+import type { SlotState } from '../../slot/state/state.js';
+import { encodePage } from '../../slot/tree/page.js';
+import { canonicalPage, costOf, NO_OVERLAY, type Overlay, ROW_COST_BYTES, type Row } from './rows.js';
+
+const EMPTY = Buffer.alloc(0);
+/** Unwritten records that are sorted at first. The window doubles while it holds too few live records. */
+const FIRST_WINDOW = 128;
+/** Where a record's engine key has the 32-bit hash of its name (slot/model/keys.ts). */
+const HASH32_OFFSET = 6;
+
+export class UnwrittenRows {
+  readonly records: Overlay;
+  readonly expiries: Overlay;
+  readonly internal: Overlay;
+  private readonly pagesByGeneration = new Map<string, Overlay>();
+  /** The cursor's row, as an engine key. */
+  private readonly from: Buffer;
+
+  /** The state must be between two entries. */
+  constructor(
+    private readonly state: SlotState,
+    private readonly cursor: RowCursor,
+    private budget: number,
+  ) {
+    const { stateId } = state;
+    this.from = keyInState(stateId, cursor.row);
+    this.records = this.reaches(recordRangeEnd(stateId)) ? this.captureRecords() : NO_OVERLAY;
+    const hasExpiries = state.usesExpiry && this.reaches(expiryRange(stateId).to);
+    this.expiries = hasExpiries ? this.captureExpiries() : NO_OVERLAY;
+    this.internal = this.reaches(internalRange(stateId).to) ? this.captureInternal() : NO_OVERLAY;
+  }
+
+  /** A page changes only together with its record, so a large value whose record is clean has no unwritten pages. */
+  pagesOf(generation: Generation): Overlay {
+    return this.pagesByGeneration.get(generation.name) ?? NO_OVERLAY;
+  }
+
+  /** Whether the digest may read rows of the area that ends at this key. */
+  private reaches(end: Buffer): boolean {
+    return this.budget > 0 && this.from.compare(end) < 0;
+  }
+
+  private captureRecords(): Overlay {
+    const { state } = this;
+    const names = new Set<string>();
+    const hashes = new Set<number>();
+    const rows: Row[] = [];
+    let from: ScanPosition | undefined = this.firstPosition();
+    for (let count = FIRST_WINDOW; from !== undefined && this.budget > 0; count *= 2) {
+      const to = state.endOfUnwritten(count, { from, count });
+      const live: (readonly [Buffer, CachedRecord])[] = [];
+      for (const cached of state.unwritten(from, to)) {
+        names.add(cached.name);
+        const place = placeOfRecord(cached);
+        hashes.add(place.hash32 | 0);
+        if (cached.record !== undefined)
+          live.push([recordKey(state.stateId, place, keyOf(cached.name)), cached]);
+      }
+      for (const [key, { record }] of live.sort(byKey)) {
+        if (!this.take(rows, key, () => encodeRecord(record!))) continue;
+        const generation = generationOf(record);
+        if (generation !== undefined)
+          this.capturePages(generation, key.equals(this.from) ? this.cursor.page : 0);
+      }
+      from = to;
+    }
+    if (names.size === 0) return NO_OVERLAY;
+    // Parsing a row's key costs more than hashing the row, so most rows are ruled out by their hash.
+    const hides = (key: Buffer): boolean =>
+      hashes.has(key.readInt32BE(HASH32_OFFSET)) && names.has(nameOf(parseRecordKey(key).key));
+    return { rows, hides };
+  }
+
+  private firstPosition(): ScanPosition {
+    const { isByRange } = this.state.order;
+    if (this.from.length < recordRangeStart(0, '').length) return isByRange ? '' : 0;
+    const { key, place } = parseRecordKey(this.from);
+    return isByRange ? nameOf(key) : positionOf(place);
+  }
+
+  private capturePages(generation: Generation, firstPage: number): void {
+    const pages = this.state.pages.unwritten(generation);
+    const rows: Row[] = [];
+    for (const page of Uint32Array.from(pages.keys()).sort()) {
+      if (this.budget <= 0) break;
+      const { content } = pages.get(page)!;
+      if (page < firstPage || content === undefined) continue;
+      // Encoded now, because a dirty page may be changed in place.
+      const [key, value] = [pageKey(this.state.stateId, generation, page), encodePage(content)];
+      rows.push([key, value]);
+      this.budget -= costOf(key, canonicalPage(page, value));
+    }
+    this.pagesByGeneration.set(generation.name, { rows, hides: (key) => pages.has(pageOfKey(key)) });
+  }
+
+  private captureExpiries(): Overlay {
+    const { state } = this;
+    const names = new Set<string>();
+    const most = Math.ceil(this.budget / ROW_COST_BYTES) + 1;
+    const first = this.firstExpiry();
+    let earliest: Due[] = [];
+    let last: Due | undefined;
+    for (const { name, record } of state.unwritten()) {
+      names.add(name);
+      const expireAtMs = dueOf(record);
+      if (expireAtMs === undefined) continue;
+      const due = { expireAtMs, name };
+      if (byTime(due, first) < 0 || (last !== undefined && byTime(due, last) > 0)) continue;
+      if (earliest.push(due) < 2 * most) continue;
+      earliest = earliest.sort(byTime).slice(0, most);
+      last = earliest.at(-1);
+    }
+    const rows: Row[] = [];
+    for (const { expireAtMs, name } of earliest.sort(byTime).slice(0, most))
+      this.take(rows, expiryKey(state.stateId, expireAtMs, keyOf(name)), () => EMPTY);
+    return { rows, hides: (key) => names.has(nameOf(parseExpiryKey(key).key)) };
+  }
+
+  private firstExpiry(): Due {
+    if (this.from.compare(expiryRange(this.state.stateId).from) <= 0) return { expireAtMs: 0, name: '' };
+    const { expireAtMs, key } = parseExpiryKey(this.from);
+    return { expireAtMs, name: nameOf(key) };
+  }
+
+  private captureInternal(): Overlay {
+    const { internal, stateId } = this.state;
+    const names = new Set(this.state.unwrittenInternalNames());
+    const rows: Row[] = [];
+    for (const name of [...names].sort()) {
+      const value = internal.get(name);
+      if (value !== undefined) this.take(rows, internalKey(stateId, name), () => value);
+    }
+    return { rows, hides: (key) => names.has(parseInternalKey(key)) };
+  }
+
+  /** Adds a row, unless it lies before the cursor or the budget is spent. As in the digest, the cursor's own row is free. */
+  private take(rows: Row[], key: Buffer, encode: () => Buffer): boolean {
+    const order = key.compare(this.from);
+    if (order < 0 || this.budget <= 0) return false;
+    const value = encode();
+    rows.push([key, value]);
+    if (order > 0) this.budget -= costOf(key, value);
+    return true;
+  }
+}
+
+function byKey([a]: readonly [Buffer, unknown], [b]: readonly [Buffer, unknown]): number {
+  return a.compare(b);
+}
+
+function byTime(a: Due, b: Due): number {
+  return a.expireAtMs - b.expireAtMs || (a.name < b.name ? -1 : a.name > b.name ? 1 : 0);
+}

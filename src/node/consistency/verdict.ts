@@ -1,0 +1,56 @@
+/**
+ * Compares the digests that a slot's voters computed at one log index, and decides which replicas are rebuilt. Pure.
+ *
+ * A replica is rebuilt only if a majority of all voters has equal digests without it and without any replica that was condemned earlier. So
+ * the check never takes a group's quorum away.
+ */
+import type { Mismatch } from '../../cluster/consistency.js';
+import type { MemberId } from '../../raft/message.js';
+import { nodeOf } from '../../slot/model/descriptor.js';
+
+/** What a slot's replicas remember of a mismatch, until a later pass finds them all equal. */
+export interface Finding extends Omit<Mismatch, 'groupId'> {
+  /** The log index at which the digests differed. */
+  readonly index: number;
+  /** The members that must be rebuilt. */
+  readonly condemned: readonly MemberId[];
+  /**
+   * Set after a mismatch without a majority: the only members whose digests still count towards one. A member that is added later is a copy
+   * of the leader, and must not outvote a replica that may be the correct one. Empty if all voters were compared.
+   */
+  readonly witnesses: readonly MemberId[] | undefined;
+}
+
+export interface Comparison {
+  readonly index: number;
+  readonly voters: readonly MemberId[];
+  /** The digest of each voter that answered; undefined if it could not read its rows. */
+  readonly hashes: ReadonlyMap<MemberId, string | undefined>;
+}
+
+export type Verdict =
+  | { readonly kind: 'equal' }
+  /** The digests are equal, but a member that was condemned earlier is still a voter: it may have missed its order. */
+  | { readonly kind: 'remind'; readonly finding: Finding }
+  | { readonly kind: 'mismatch'; readonly finding: Finding };
+
+export function judge({ index, voters, hashes }: Comparison, earlier: Finding | undefined): Verdict {
+  const condemned = earlier?.condemned.filter((member) => voters.includes(member)) ?? [];
+  const compared = voters.filter((member) => hashes.has(member) && !condemned.includes(member));
+  const equalTo = (member: MemberId): readonly MemberId[] =>
+    compared.filter((other) => hashes.get(other) !== undefined && hashes.get(other) === hashes.get(member));
+  const isWitness = (member: MemberId): boolean => earlier?.witnesses?.includes(member) ?? true;
+  const majority = compared.map(equalTo).find((equal) => equal.filter(isWitness).length * 2 > voters.length);
+  if (compared.every((member) => equalTo(member).length === compared.length)) {
+    const mayRemind = condemned.length > 0 && majority !== undefined && earlier!.hasMajority;
+    return mayRemind ? { kind: 'remind', finding: earlier! } : { kind: 'equal' };
+  }
+  if (majority === undefined) {
+    const witnesses = compared.length === voters.length ? [] : voters.filter(isWitness);
+    const nodeIds = compared.map(nodeOf);
+    return { kind: 'mismatch', finding: { index, hasMajority: false, nodeIds, condemned, witnesses } };
+  }
+  const all = [...condemned, ...compared.filter((member) => !majority.includes(member))];
+  const finding = { index, hasMajority: true, nodeIds: all.map(nodeOf), condemned: all };
+  return { kind: 'mismatch', finding: { ...finding, witnesses: earlier?.witnesses } };
+}

@@ -1,0 +1,37 @@
+/** Describes diverged replicas to operators, in `talus status` and `talus verify`. Pure. */
+import type { Mismatch } from '../../cluster/consistency.js';
+import { slotOfGroup } from '../../slot/model/layout.js';
+import type { Risk } from '../copies/risks.js';
+import type { State } from '../model.js';
+
+/** One risk for each slot of which a node reports a mismatch. A mismatch without a majority takes precedence. */
+export function divergedReplicas(
+  { nodes, tables }: Pick<State, 'nodes' | 'tables'>,
+  view: { isAlive(nodeId: number): boolean; mismatchesOf(nodeId: number): readonly Mismatch[] },
+): readonly Risk[] {
+  const byGroup = new Map<number, Mismatch>();
+  for (const { nodeId } of nodes)
+    for (const mismatch of view.isAlive(nodeId) ? view.mismatchesOf(nodeId) : [])
+      if (byGroup.get(mismatch.groupId)?.hasMajority !== false) byGroup.set(mismatch.groupId, mismatch);
+  return [...byGroup.values()].flatMap((mismatch) =>
+    tables.flatMap((table): Risk[] => {
+      const slot = slotOfGroup(table, mismatch.groupId);
+      if (slot === undefined) return [];
+      const advice = mismatch.hasMajority ? `. Confirm the repair with: talus verify ${table.name}` : '';
+      const text = `table ${table.name}, slot ${slot}: ${describeMismatch(nodes, mismatch)}${advice}`;
+      return [{ kind: 'diverged', text }];
+    }),
+  );
+}
+
+export function describeMismatch(nodes: State['nodes'], { hasMajority, nodeIds }: Mismatch): string {
+  const names = nodeNames(nodes, nodeIds);
+  return hasMajority
+    ? `the data on ${names} differed from the majority's, and was quarantined to be rebuilt`
+    : `the replicas on ${names} differ and no majority agrees, so nothing is repaired: see "Replicas have diverged" in docs/operations.md`;
+}
+
+export function nodeNames(nodes: State['nodes'], nodeIds: readonly number[]): string {
+  const nameOf = (id: number): string => nodes.find(({ nodeId }) => nodeId === id)?.name ?? 'node';
+  return nodeIds.map((nodeId) => `${nameOf(nodeId)} (${nodeId})`).join(', ');
+}

@@ -1,0 +1,175 @@
+/**
+ * Runs the replica consistency check over whole tables, for `talus verify`. The slots' leaders do the work (node/consistency/); this class
+ * finds them, carries each pass across changes of leader, and adds up the progress.
+ *
+ * A slot counts as done for the keys that it had during its pass. After a split or a merge the resulting slots are checked from the start.
+ */
+import { NEW_PASS, type Pass, type PassRequest } from '../../cluster/consistency.js';
+import { CONSISTENCY_CHECK_LEVEL } from '../../cluster/features.js';
+import { desiredNodeIds } from '../../cluster/group-members.js';
+import type { GroupInfo, NodeInfo, TableInfo } from '../../cluster/topology.js';
+import { type Env, every, pause } from '../../env.js';
+import type { VerifyProblem, VerifyResponse } from '../../rpc/verify-wire.js';
+import { intervalOf, slotOfGroup } from '../../slot/model/layout.js';
+import { textOf } from '../../slot/model/position.js';
+import { PmError } from '../errors.js';
+import { featureLevelOf, type State } from '../model.js';
+import { describeMismatch, nodeNames } from './mismatches.js';
+
+export interface VerificationDeps {
+  readonly env: Env;
+  state(): State;
+  leaderOf(groupId: number): number | undefined;
+  /** Rejects if the node cannot check the slot now. */
+  continuePass(node: NodeInfo, request: PassRequest): Promise<Pass>;
+  report(progress: VerifyResponse): void;
+  isCancelled(): boolean;
+}
+
+const SLOTS_AT_ONCE = 4;
+const REPORT_MS = 250;
+const RETRY_MS = 200;
+/** A slot that makes no progress for this long is reported as unchecked. */
+const STALLED_MS_MAX = 30_000;
+
+type Target = Omit<PassRequest, 'pass'>;
+
+interface Located {
+  readonly table: TableInfo;
+  readonly slot: number;
+  readonly group: GroupInfo;
+}
+
+export class Verification {
+  /** The keys that each finished group had. */
+  private readonly finished = new Map<number, string>();
+  private readonly totals = { slots: 0, slotsDone: 0, slotsUnreplicated: 0, rows: 0, bytes: 0 };
+  private readonly problems: VerifyProblem[] = [];
+
+  /** An empty `tableName` selects all tables, including the one that holds PM's metadata. */
+  constructor(
+    private readonly deps: VerificationDeps,
+    private readonly tableName: string,
+  ) {}
+
+  /** Rejects with a PmError if the table does not exist, or some node is too old. */
+  async run(): Promise<void> {
+    const { deps, totals } = this;
+    if (featureLevelOf(deps.state()) < CONSISTENCY_CHECK_LEVEL)
+      throw new PmError(
+        'FAILED_PRECONDITION',
+        'some nodes cannot compare replicas yet: upgrade all nodes first',
+      );
+    const timer = every(deps.env, REPORT_MS, () => this.report(false));
+    try {
+      for (let todo = this.remaining(); todo.length > 0 && !deps.isCancelled(); todo = this.remaining()) {
+        totals.slots = totals.slotsDone + todo.length;
+        // The workers share one iterator.
+        const targets = todo.values();
+        const work = async (): Promise<void> => {
+          for (const target of targets) await this.verifySlot(target);
+        };
+        await Promise.all(Array.from({ length: SLOTS_AT_ONCE }, work));
+      }
+    } finally {
+      timer.cancel();
+    }
+    totals.slots = totals.slotsDone;
+    this.report(true);
+  }
+
+  private report(done: boolean): void {
+    this.deps.report({ ...this.totals, problems: this.problems.splice(0), done });
+  }
+
+  private get tables(): readonly TableInfo[] {
+    return this.deps.state().tables.filter(({ name }) => this.tableName === '' || name === this.tableName);
+  }
+
+  private remaining(): readonly Target[] {
+    const { tables, tableName } = this;
+    if (tables.length === 0 && tableName !== '')
+      throw new PmError('NOT_FOUND', `there is no table ${JSON.stringify(tableName)}`);
+    return tables
+      .flatMap((table) =>
+        table.groups.map(({ groupId }, slot) => ({ groupId, keysOf: textOf(intervalOf(table, slot)) })),
+      )
+      .filter(({ groupId, keysOf }) => this.finished.get(groupId) !== keysOf);
+  }
+
+  /** Returns undefined once the slot has been split, merged or dropped. */
+  private locate({ groupId, keysOf }: Target): Located | undefined {
+    for (const table of this.tables) {
+      const slot = slotOfGroup(table, groupId);
+      if (slot !== undefined && textOf(intervalOf(table, slot)) === keysOf)
+        return { table, slot, group: table.groups[slot]! };
+    }
+    return undefined;
+  }
+
+  private async verifySlot(target: Target): Promise<void> {
+    const { deps, totals } = this;
+    let pass = NEW_PASS;
+    let progressMs = deps.env.monotonicMs();
+    for (let at = this.locate(target); at !== undefined && !deps.isCancelled(); at = this.locate(target)) {
+      const isUnreplicated = desiredNodeIds(at.group).length === 1;
+      if (isUnreplicated || pass.isDone || deps.env.monotonicMs() - progressMs > STALLED_MS_MAX) {
+        if (isUnreplicated) totals.slotsUnreplicated++;
+        else this.noteUnchecked(at, pass);
+        this.finished.set(target.groupId, target.keysOf);
+        totals.slotsDone++;
+        return;
+      }
+      const next = await this.continueAtLeader(at.group, { ...target, pass });
+      if (next === undefined) {
+        await pause(deps.env, RETRY_MS);
+        continue;
+      }
+      totals.rows += next.rows - pass.rows;
+      totals.bytes += next.bytes - pass.bytes;
+      const { mismatch } = next;
+      if (mismatch !== null && JSON.stringify(mismatch) !== JSON.stringify(pass.mismatch)) {
+        const kind = mismatch.hasMajority ? 'diverged' : 'no-majority';
+        this.note(at, kind, mismatch.nodeIds, describeMismatch(deps.state().nodes, mismatch));
+      }
+      pass = next;
+      progressMs = deps.env.monotonicMs();
+    }
+  }
+
+  /** Tries the reported leader first, and then the other members, because reports lag behind elections. */
+  private async continueAtLeader(group: GroupInfo, request: PassRequest): Promise<Pass | undefined> {
+    for (const id of new Set([this.deps.leaderOf(group.groupId), ...desiredNodeIds(group)])) {
+      const node = this.deps.state().nodes.find(({ nodeId }) => nodeId === id);
+      const pass = node && (await this.deps.continuePass(node, request).catch(() => undefined));
+      if (pass !== undefined) return pass;
+    }
+    return undefined;
+  }
+
+  private noteUnchecked(at: Located, { isDone, checkedNodeIds, mismatch }: Pass): void {
+    const desired = desiredNodeIds(at.group);
+    if (!isDone) {
+      const text = `the check made no progress for ${STALLED_MS_MAX / 1000} s: the slot has no leader, or PM cannot reach it`;
+      return this.note(at, 'unchecked', desired, text);
+    }
+    const missing = desired.filter((id) => !checkedNodeIds.includes(id) && !mismatch?.nodeIds.includes(id));
+    const names = nodeNames(this.deps.state().nodes, missing);
+    if (missing.length > 0)
+      this.note(
+        at,
+        'unchecked',
+        missing,
+        `the replica on ${names} was not compared: it is down, lags, or is being rebuilt`,
+      );
+  }
+
+  private note(
+    { table, slot }: Located,
+    kind: VerifyProblem['kind'],
+    nodeIds: readonly number[],
+    text: string,
+  ): void {
+    this.problems.push({ kind, table: table.name, slot, nodeIds, text });
+  }
+}

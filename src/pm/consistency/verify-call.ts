@@ -1,0 +1,79 @@
+/** The gRPC handler of the admin API's Verify call. A PM that does not lead relays the leading PM's stream. */
+import type { handleServerStreamingCall, ServerWritableStream, ServiceDefinition } from '@grpc/grpc-js';
+import type { Env } from '../../env.js';
+import { ConsistencyClient } from '../../rpc/consistency-service.js';
+import { hostPort, type Security } from '../../rpc/credentials.js';
+import { GrpcClient } from '../../rpc/grpc-client.js';
+import type { VerifyRequest, VerifyResponse } from '../../rpc/verify-wire.js';
+import { PmError } from '../errors.js';
+import type { Manager } from '../manager.js';
+import type { Calls } from '../services/calls.js';
+import { Verification, type VerificationDeps } from './verification.js';
+
+export interface VerifyCallDeps {
+  readonly env: Env;
+  readonly security: Security;
+  readonly manager: Manager;
+  /** The admin API's definition, and its access control. */
+  readonly service: ServiceDefinition;
+  readonly calls: Calls;
+  otherLeader(): string | undefined;
+}
+
+type Call = ServerWritableStream<VerifyRequest, VerifyResponse>;
+
+export function verifyHandler(
+  deps: VerifyCallDeps,
+): handleServerStreamingCall<VerifyRequest, VerifyResponse> {
+  const serve = async (call: Call): Promise<void> => {
+    deps.calls.admit(call.metadata);
+    const leader = deps.otherLeader();
+    await (leader === undefined ? verify(deps, call) : relay(deps, call, leader));
+  };
+  return (call) => {
+    serve(call).then(
+      () => call.end(),
+      (error: unknown) => call.emit('error', deps.calls.failure('Verify', error)),
+    );
+  };
+}
+
+async function verify({ env, security, manager }: VerifyCallDeps, call: Call): Promise<void> {
+  const client = new ConsistencyClient(security, env);
+  const deps: VerificationDeps = {
+    env,
+    state: () => manager.state(),
+    leaderOf: (groupId) => manager.nodeRegistry.leaderOf(groupId)?.nodeId,
+    continuePass: ({ host, peerPort }, request) => client.continuePass(hostPort(host, peerPort), request),
+    report: (progress) => send(call, progress),
+    isCancelled: () => call.cancelled,
+  };
+  try {
+    await new Verification(deps, call.request.table).run();
+  } finally {
+    client.close();
+  }
+}
+
+async function relay({ service, security }: VerifyCallDeps, call: Call, leader: string): Promise<void> {
+  // Two PMs that each take the other for the leader must not pass the call back and forth.
+  if (call.request.relayed) throw new PmError('UNAVAILABLE', 'the leading PM is changing: try again');
+  const client = new GrpcClient(service, leader, security);
+  try {
+    for await (const progress of client.stream<VerifyResponse>('Verify', {
+      ...call.request,
+      relayed: true,
+    })) {
+      if (call.cancelled) return;
+      send(call, progress);
+    }
+  } finally {
+    client.close();
+  }
+}
+
+/** Plain progress is dropped while the caller does not read, so that the stream's buffer stays small. */
+function send(call: Call, progress: VerifyResponse): void {
+  const isNeeded = progress.done || progress.problems.length > 0;
+  if (!call.cancelled && (isNeeded || !call.writableNeedDrain)) call.write(progress);
+}
