@@ -76,6 +76,7 @@ const ORDERS: Readonly<Record<string, readonly string[]>> = {
     'disk',
     'clients',
     'peers',
+    'consistency',
     'units',
     'replicas',
     'routing',

@@ -40,6 +40,18 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }}: {{ $value }} damaged replicas have not been replaced"
+      - alert: TalusReplicasDiverged
+        expr: increase(talus_verify_mismatches_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }}: the consistency check found replicas with different data"
+          description: "`talus status` names the slot and the nodes. Check their disks and memory, then run `talus verify`."
+      - alert: TalusDivergenceUnresolved
+        expr: max(talus_verify_unresolved) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The replicas of a slot differ and no majority agrees, so nothing is repaired"
+          description: "`talus status` names the slot. Follow 'Replicas have diverged' in the operations guide."
       - alert: TalusSlow
         expr: histogram_quantile(0.99, sum by (le) (rate(talus_command_seconds_bucket[5m]))) > 0.5
         for: 10m

@@ -21,6 +21,7 @@ import { registerTable } from './table.js';
 import { registerTicket } from './ticket.js';
 import { registerTop } from './top.js';
 import { registerUser } from './user.js';
+import { registerVerify } from './verify.js';
 
 export function talusProgram(): Command {
   const program = new Command('talus')
@@ -49,6 +50,7 @@ Examples:
   registerStatus(program);
   registerTop(program);
   registerDoctor(program);
+  registerVerify(program);
   registerTable(program);
   registerUser(program);
   registerSlot(program);

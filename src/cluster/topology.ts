@@ -3,6 +3,7 @@
  * disk and run on without PM. For each group it has the desired members: the real ones are in the group's own log, and only the initial
  * voters, written when their table was made, are created with a vote (docs/consistency.md, "New replicas").
  */
+import type { Mismatch } from './consistency.js';
 
 /** Where a key stands in its table (slot/model/position.ts): its hash slot, or its name. */
 export type Position = number | string;
@@ -159,6 +160,8 @@ export interface NodeReport {
   readonly replicas: readonly ReplicaReport[];
   /** Desired members on this node that are damaged and have to be replaced. */
   readonly damaged?: readonly DamagedMember[];
+  /** Slots with a replica on this node in which the consistency check found a mismatch, until a later pass finds none. */
+  readonly mismatches?: readonly Mismatch[];
 }
 
 export interface DamagedMember {

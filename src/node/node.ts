@@ -28,6 +28,7 @@ import { SharedScripts } from './clients/scripts.js';
 import { ClientSession, type Port, type SessionHost } from './clients/session.js';
 import type { ServingView } from './clients/session-host.js';
 import { Users } from './clients/users.js';
+import { ConsistencyChecker } from './consistency/checker.js';
 import { openNodeBinlog } from './disk/open-binlog.js';
 import { openNodeEngine } from './disk/open-engine.js';
 import { DiskWatch, sampleSpaceDuringStart } from './disk/watch.js';
@@ -81,6 +82,7 @@ export class Node implements SessionHost {
   readonly access = new Access();
   readonly databases: NewDatabases;
   readonly channels: Channels;
+  readonly checker: ConsistencyChecker;
   /** The placement manager's slot, for the manager that this node carries. */
   readonly manager: ManagerReplica;
   readonly users = new Users(this);
@@ -137,6 +139,9 @@ export class Node implements SessionHost {
     const tracer = Tracer.of(world, () => this.topologyView.featureLevel);
     this.forwarder = new Forwarder(env, lane, replicas, settings.router.requestTimeoutMs, tracer);
     this.channels = new Channels(env, lane, this, view.settings);
+    const checking = { env, engine, replicas, transport: lane, node: this, fatal: world.fatal };
+    this.checker = new ConsistencyChecker(checking);
+    replicas.digests = this.checker.digests;
     this.heartbeats = new HeartbeatContent(env, replicas, world.slowness);
     this.nodeHeartbeat = new NodeHeartbeat(env, settings.nodeHeartbeat, {
       sendHeartbeat: () => this.sendHeartbeat(),
@@ -160,13 +165,14 @@ export class Node implements SessionHost {
     this.reporter = new Reporter(env, settings.reportIntervalMs, {
       ...{ replicas, engine },
       facts: () => ({ nodeId: this.nodeId, epoch: this.topologyView.epoch, pid }),
+      mismatches: () => this.checker.mismatches,
       send: (report) => {
         if (this.placementUp) this.placement?.report(report);
       },
     });
-    const { leaders, forwarder, reporter, channels, heartbeats, nodeHeartbeat } = this;
+    const { leaders, forwarder, reporter, channels, heartbeats, nodeHeartbeat, checker } = this;
     const codec = createCodec({ encodeEntries, decodeEntries });
-    this.receivers = { channels, forwarder, heartbeats, nodeHeartbeat, replicas, snapshots, codec };
+    this.receivers = { channels, forwarder, heartbeats, nodeHeartbeat, replicas, snapshots, codec, checker };
     const parts = { env, replicas, node: this, leaders, forwarder, reporter };
     this.diskWatch = new DiskWatch({ ...parts, binlog, checkpointer, fatal: world.fatal });
     this.membershipReconciler = new MembershipReconciler(parts);
@@ -303,6 +309,7 @@ export class Node implements SessionHost {
     this.nodeHeartbeat.close();
     this.membershipReconciler.close();
     this.units.close();
+    this.checker.close();
     this.binlog.stopWaiting();
     this.engine.stopWaiting?.();
     await this.placement?.close();
@@ -340,6 +347,7 @@ export class Node implements SessionHost {
     this.diskWatch.start();
     this.membershipReconciler.start();
     this.units.start();
+    this.checker.start();
   }
 
   private startPlacement(registrationKey: string): void {

@@ -10,6 +10,7 @@ import { openProcessFolder, stopSignal } from '../process.js';
 import type { Connection, RequestHandler } from '../resp/connection.js';
 import { RespServer } from '../resp/server.js';
 import { ReplyWriter } from '../resp/writer.js';
+import type { ContinuePass } from '../rpc/consistency-service.js';
 import { isLoopback, type Security, securityOf } from '../rpc/credentials.js';
 import { GrpcTransport } from '../rpc/grpc-transport.js';
 import { carriedManagers } from '../rpc/manager-addresses.js';
@@ -197,7 +198,14 @@ class NodeProcess {
         return view.settings.poolBytes;
       },
     };
-    this.node = await Node.open(this.world(), { ...settings, slot, snapshot }, () => view, process.pid);
+    const verify = {
+      ...settings.verify,
+      get bytesPerSecond() {
+        return view.settings.verifyBytesPerSecond;
+      },
+    };
+    const live = { ...settings, slot, snapshot, verify };
+    this.node = await Node.open(this.world(), live, () => view, process.pid);
     this.host.node = this.node;
     this.manager = await this.startManager?.(await this.carrier(tls));
     this.http = await startNodeHttp(env, config.host, this.ports.http, this.node, figures);
@@ -317,7 +325,9 @@ class NodeProcess {
     const beginManager = config.manager
       ? (newer: Topology): Promise<void> => this.node.beginManager(newer)
       : undefined;
-    const more = { transport, topology, slots, followPm, beginManager };
+    const continuePass: ContinuePass = async (request) =>
+      (this.node as Node | undefined)?.checker.continuePass(request);
+    const more = { transport, topology, slots, followPm, beginManager, continuePass };
     this.peers = await startPeerServer({ host: config.host, port: this.ports.peer, security, ...more });
     return transport;
   }

@@ -17,6 +17,7 @@ import type { AdminCluster } from '../rpc/admin-wire.js';
 import { Balancer, preferredNodeIds } from './balancer.js';
 import { Bootstrap } from './bootstrap.js';
 import { Catalog, type CatalogOptions } from './catalog.js';
+import { divergedReplicas } from './consistency/mismatches.js';
 import { copyGrowth } from './copies/growth.js';
 import { SlotRecovery } from './copies/recovery.js';
 import { renewals } from './copies/renewals.js';
@@ -180,6 +181,7 @@ export class Manager {
       ...first,
       ...this.bootstrap.risks(state),
       ...risksOf(state, this.nodeRegistry),
+      ...divergedReplicas(state, this.nodeRegistry),
       ...endingCertificates(state, this.nodeRegistry, this.options.env.wallMs()),
     ];
   }

@@ -23,6 +23,7 @@ import type { ShownCertificate } from '../rpc/tls-beside.js';
 import type { tellPmAddress } from '../rpc/topology-service.js';
 import { type BoardSite, boardSite } from './board/site.js';
 import type { PmConfig } from './config.js';
+import { verifyHandler } from './consistency/verify-call.js';
 import { type HomeService, homeHandlers, settingsOf } from './home/service.js';
 import { Leadership } from './leader.js';
 import { Manager, type ManagerOptions } from './manager.js';
@@ -201,7 +202,8 @@ function addServices(
     ...{ config, env, security, manager, leadership, service, tokenRequired, calls: admin },
     handlers: adminHandlers(manager, admin),
   });
-  server.addService(service, site.handlers);
+  const Verify = verifyHandler({ env, security, manager, service, calls: admin, otherLeader });
+  server.addService(service, { ...site.handlers, Verify });
   const placementDefinition = serviceDefinition(placementProto, PLACEMENT_SERVICE);
   const placement = new Calls({
     service: placementDefinition,

@@ -33,6 +33,7 @@ import {
 } from './admin-wire.js';
 import type { Security } from './credentials.js';
 import { callFailure, GrpcClient } from './grpc-client.js';
+import type { VerifyResponse } from './verify-wire.js';
 
 export interface AdminClientOptions {
   /** `host:port` of each PM. */
@@ -75,12 +76,32 @@ export class PmClient {
     for (const client of this.clients) client.close();
   }
 
-  protected async call<Response>(method: string, request: object): Promise<Response> {
-    const { addresses, env, timeoutMs } = this.options;
+  protected call<Response>(method: string, request: object): Promise<Response> {
+    const { env, timeoutMs = 10_000 } = this.options;
+    return this.atFirstReachable((client) => client.unary(method, request, env.wallMs() + timeoutMs));
+  }
+
+  /** Calls a method that streams its responses. There is no deadline. */
+  protected async *stream<Response>(method: string, request: object): AsyncGenerator<Response> {
+    const { responses, first } = await this.atFirstReachable(async (client) => {
+      const responses = client.stream<Response>(method, request)[Symbol.asyncIterator]();
+      return { responses, first: await responses.next() };
+    });
+    try {
+      for (let next = first; !next.done; next = await responses.next()) yield next.value;
+    } catch (error) {
+      throw adminError(error);
+    } finally {
+      await responses.return?.();
+    }
+  }
+
+  private async atFirstReachable<Result>(call: (client: GrpcClient) => Promise<Result>): Promise<Result> {
+    const { addresses } = this.options;
     let last: AdminError | undefined;
     for (const [index, client] of this.clients.entries()) {
       try {
-        return await client.unary<Response>(method, request, env.wallMs() + (timeoutMs ?? 10_000));
+        return await call(client);
       } catch (error) {
         if (!isConnectFailure(error)) throw adminError(error);
         const tls = tlsTrouble(callFailure(error));
@@ -196,6 +217,11 @@ export class AdminClient extends PmClient {
 
   recoverSlot(request: RecoverSlotRequest): Promise<RecoverSlotResponse> {
     return this.call('RecoverSlot', request);
+  }
+
+  /** Compares the replicas of a table, or with an empty name those of all tables. */
+  verify(table: string): AsyncIterable<VerifyResponse> {
+    return this.stream('Verify', { table });
   }
 
   getActivity(rowsMax = 0): Promise<AdminActivity> {

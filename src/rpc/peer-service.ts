@@ -9,6 +9,7 @@ import { HealthImplementation } from 'grpc-health-check';
 import type { Topology } from '../cluster/topology.js';
 import type { PeerCall } from './accepted-peers.js';
 import { backupHandlers, backupService, type SlotReader } from './backup-service.js';
+import { type ContinuePass, consistencyHandlers, consistencyService } from './consistency-service.js';
 import type { Security } from './credentials.js';
 import { peerMethods } from './frames.js';
 import { listenGrpc } from './grpc-listener.js';
@@ -31,6 +32,8 @@ export interface PeerServerOptions {
   readonly beginManager?: ((topology: Topology) => Promise<void>) | undefined;
   /** Reads slots for backups. */
   readonly slots?: SlotReader;
+  /** Compares the replicas of a slot that this node leads, for `talus verify`. */
+  readonly continuePass?: ContinuePass;
   /** Lets `grpcurl` list the services. Off unless set. */
   readonly reflection?: boolean;
 }
@@ -57,6 +60,8 @@ export async function startPeerServer(options: PeerServerOptions): Promise<PeerS
   });
   const { slots, topology, followPm, beginManager } = options;
   if (slots !== undefined) server.addService(backupService(), backupHandlers(security, slots));
+  if (options.continuePass !== undefined)
+    server.addService(consistencyService(), consistencyHandlers(security, options.continuePass));
   if (topology !== undefined)
     server.addService(topologyService(), topologyHandlers(security, topology, followPm, beginManager));
   const health = new HealthImplementation({ '': 'SERVING', [SERVICE_NAME]: 'SERVING' });

@@ -134,6 +134,7 @@ export function decodeReport(report: WireReport): ReportNews {
     ...(report.version && { version: report.version }),
     ...(report.certificateEndsMs && { certificateEndsMs: report.certificateEndsMs }),
     ...(report.damaged.length > 0 && { damaged: report.damaged.map(plainDamaged) }),
+    ...(report.mismatches?.length && { mismatches: report.mismatches }),
   };
 }
 

@@ -31,6 +31,7 @@ const ADMIN_LINES: readonly Line[] = [
   ['top --once --rows 2', /commands\/s/],
   ['top --json', /^\{/],
   ['doctor --json', /^\[\{"kind":"look","text":"table default: 1 of 3 copies: add machines"/],
+  ['verify default', /^skipped 2 slots with a single replica/],
   ['node list --json', /"name":"node-1"/],
   ['node drain node-1 --wait --timeout 1', /no other place/],
   ['node activate node-1', /takes copies again/],

@@ -35,6 +35,7 @@ export class LiveSettings {
   timeout = 0;
   subscriberOutputBufferMax = 32 * MIB;
   snapshotBytesPerSecond = 64 * MIB;
+  verifyBytesPerSecond = MIB / 8;
   poolBytes = 1024 * MIB;
   protectedMode = true;
   clusterSlotStatsEnabled = false;
@@ -69,6 +70,7 @@ export class LiveSettings {
       // The pool can't grow beyond its size at the start: the process has no more memory.
       ['pool-bytes', this.size('poolBytes', MIB, this.poolBytes)],
       ['snapshot-bytes-per-second', this.size('snapshotBytesPerSecond', MIB)],
+      ['verify-bytes-per-second', this.size('verifyBytesPerSecond', 0)],
       ['protected-mode', this.onOrOff('protectedMode')],
       ['cluster-slot-stats-enabled', this.onOrOff('clusterSlotStatsEnabled')],
       ['log-level', this.levels()],
@@ -211,6 +213,7 @@ const NUMBERS = [
   'timeout',
   'subscriberOutputBufferMax',
   'snapshotBytesPerSecond',
+  'verifyBytesPerSecond',
   'poolBytes',
 ] as const;
 const SWITCHES = ['latencyTracking', 'protectedMode', 'clusterSlotStatsEnabled'] as const;

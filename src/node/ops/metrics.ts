@@ -68,6 +68,7 @@ export function nodeMetrics(node: Node, figures: ProcessFigures): Registry {
   metric('snapshot_sent_bytes_total', 'Bytes of snapshots sent', () => snapshots().sentBytes);
   metric('snapshot_received_bytes_total', 'Bytes of snapshots received', () => snapshots().receivedBytes);
   cutMetrics(metric, node);
+  verifyMetrics(metric, node);
   commandMetrics(registry, () => node.view.commandStats);
   metric('topology_epoch', 'Epoch of the topology in use', () => node.topology().epoch);
   metric('placement_up', '1 while the placement manager is reachable', () => (node.placementUp ? 1 : 0));
@@ -93,6 +94,29 @@ function poolMetrics(metric: AddMetric, node: Node): void {
   metric('pool_records_evicted_total', 'Records dropped from memory', () => figures().recordsEvicted);
   metric('pool_pages_evicted_total', 'Pages dropped from memory', () => figures().pagesEvicted);
   metric('reads_refused_total', 'Reads whose reply would be too large', () => figures().readsRefused);
+}
+
+function verifyMetrics(metric: AddMetric, node: Node): void {
+  metric(
+    'verify_bytes_total',
+    'Bytes that the consistency check hashed on this node',
+    () => node.checker.digests.bytes,
+  );
+  metric(
+    'verify_passes_total',
+    'Slots that this node finished checking as their leader',
+    () => node.checker.stats.passes,
+  );
+  metric(
+    'verify_mismatches_total',
+    'Mismatches that this node found as a leader',
+    () => node.checker.stats.mismatches,
+  );
+  metric(
+    'verify_unresolved',
+    'Replicas on this node whose slot has diverged without a majority that agrees',
+    () => node.checker.mismatches.filter(({ hasMajority }) => !hasMajority).length,
+  );
 }
 
 function cutMetrics(metric: AddMetric, node: Node): void {

@@ -5,6 +5,7 @@ import type { RaftCodec } from '../../rpc/codec.js';
 import { decodeHeartbeat } from '../../rpc/heartbeat-codec.js';
 import type { Lane, NodeId } from '../../rpc/transport.js';
 import type { Channels } from '../channels/channels.js';
+import type { ConsistencyChecker } from '../consistency/checker.js';
 import type { Replicas } from '../replicas/replicas.js';
 import type { Snapshots } from '../replicas/snapshots.js';
 import type { Forwarder } from '../routing/forwarder.js';
@@ -13,6 +14,7 @@ import type { NodeHeartbeat } from './node-heartbeat.js';
 
 export interface Receivers {
   readonly channels: Channels;
+  readonly checker: Pick<ConsistencyChecker, 'received'>;
   readonly forwarder: Forwarder;
   readonly heartbeats: HeartbeatContent;
   readonly nodeHeartbeat: NodeHeartbeat;
@@ -23,7 +25,7 @@ export interface Receivers {
 
 /** Throws FormatError for an invalid message. */
 export function deliver(to: Receivers, from: NodeId, lane: Lane, message: Buffer): void {
-  if (to.channels.received(from, lane, message)) return;
+  if (to.channels.received(from, lane, message) || to.checker.received(from, lane, message)) return;
   const word = lane === 'control' ? decodeHeartbeat(message) : undefined;
   if (word !== undefined) to.heartbeats.heard(from, word, to.nodeHeartbeat);
   else if (lane === 'request') to.forwarder.onRequest(from, message);

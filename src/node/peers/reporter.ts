@@ -2,6 +2,7 @@
  * Sends reports about this node's replicas to PM: at intervals, and soon after a leadership moved. A lost report does no harm, as each contains
  * everything.
  */
+import type { Mismatch } from '../../cluster/consistency.js';
 import type { NodeReport, ReplicaReport } from '../../cluster/topology.js';
 import type { Env, Timer } from '../../env.js';
 import { textOf } from '../../slot/model/position.js';
@@ -16,6 +17,7 @@ export interface ReporterHost {
   readonly replicas: Pick<Replicas, 'all' | 'slotCount' | 'newRestless' | 'lostMembers'>;
   readonly engine: Engine;
   facts(): Omit<NodeReport, 'replicas' | 'damaged'>;
+  mismatches?(): readonly Mismatch[];
   send(report: NodeReport): void;
 }
 
@@ -83,7 +85,9 @@ export class Reporter {
     if (this.closed) return;
     const { replicas } = this.host;
     if (this.reported?.length !== replicas.slotCount) this.reported = this.replicaReports();
-    this.host.send({ ...this.host.facts(), damaged: replicas.lostMembers(), replicas: this.reported });
+    const mismatches = this.host.mismatches?.() ?? [];
+    const facts = { ...this.host.facts(), ...(mismatches.length > 0 && { mismatches }) };
+    this.host.send({ ...facts, damaged: replicas.lostMembers(), replicas: this.reported });
   }
 
   private replicaReports(): readonly ReplicaReport[] {

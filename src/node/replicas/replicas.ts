@@ -22,6 +22,7 @@ import {
   type ReplicaDescriptor,
 } from '../../slot/model/descriptor.js';
 import type { Interval } from '../../slot/model/position.js';
+import type { DigestStep } from '../../slot/model/steps.js';
 import type { AckQuestion } from '../../slot/requests/acks.js';
 import type { SlotRequest } from '../../slot/requests/request.js';
 import type { SlotEvent } from '../../slot/slot-parts.js';
@@ -58,6 +59,8 @@ export interface UnitDriver {
 export class Replicas implements LocalSlots, ReplicaHost {
   /** Set by the node before it takes requests: units need the replicas, too. */
   units!: UnitDriver;
+  /** Set by the node before it opens any replica (consistency/local-digests.ts). */
+  digests: { entryApplied(slot: NodeSlot, step: DigestStep): void } | undefined;
   /** Damaged replicas, which are closed. Each stays on disk until its group has removed it. */
   readonly damaged: DamagedReplicas;
   private readonly byGroup = new Map<number, NodeSlot>();
@@ -177,6 +180,8 @@ export class Replicas implements LocalSlots, ReplicaHost {
         return this.parts.entryApplied(slot, event.entry);
       case 'handoverDue':
         return this.reshapes.reshape(slot);
+      case 'digestDue':
+        return this.digests?.entryApplied(slot, event.step);
       case 'writesLost':
         return this.cuts.writesCut(slot, event.count);
       case 'rolledBack':

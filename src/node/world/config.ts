@@ -155,6 +155,14 @@ export const nodeConfigSchema = z.object({
     'pace of all snapshots that this node sends. CONFIG SET changes it',
   ),
   snapshotTransfersMax: z.int().min(1).max(64).default(2).describe('snapshots under way at once, each way'),
+  verifyBytesPerSecond: bytes(0, MIB / 8).describe(
+    'pace of the background check that compares the replicas of the slots that this node leads; 0 disables it. CONFIG SET changes it',
+  ),
+  verifyIntervalSeconds: z
+    .int()
+    .min(1)
+    .default(3600)
+    .describe('time between two background checks of a slot; 24 times as long for a slot without writes'),
   binlogBytesMax: bytes(MIB, 1024 * MIB).describe(
     'the binlog is freed of what is no longer needed beyond this',
   ),
@@ -245,6 +253,7 @@ export type NodeConfig = z.output<typeof nodeConfigSchema>;
 const LEASE_MARGIN_SHARE = 0.2;
 const TICK_MS = 20;
 const NODE_HEARTBEAT_MS = 300;
+const VERIFY_STEP_BYTES = 128 * 1024;
 /** An election takes a few round trips and two syncs; on a loaded machine that is tens of milliseconds. */
 const CAMPAIGN_STAGGER_MS = 150;
 
@@ -296,6 +305,11 @@ export function settingsOf(config: NodeConfig): NodeSettings {
       logBytesMax: config.snapshotLogBytesMax,
       outgoingMax: config.snapshotTransfersMax,
       incomingMax: config.snapshotTransfersMax,
+    },
+    verify: {
+      bytesPerSecond: config.verifyBytesPerSecond,
+      intervalMs: config.verifyIntervalSeconds * 1000,
+      stepBytes: VERIFY_STEP_BYTES,
     },
     checkpoint: checkpointSettingsOf(config),
     binlog: {

@@ -13,6 +13,7 @@ export interface NodeSettings {
   readonly slot: SlotSettings;
   readonly checkpoint: CheckpointSettings;
   readonly snapshot: SnapshotSettings;
+  readonly verify: VerifySettings;
   readonly binlog: Omit<BinlogOptions, 'onPinned' | 'nextTurn'>;
   readonly connection: ConnectionLimits;
   /** Number of databases that SELECT may open by number. */
@@ -29,6 +30,16 @@ export interface NodeHeartbeatSettings {
   readonly heartbeatMs: number;
   /** A connected peer that sends nothing for this long is considered failed. */
   readonly peerSilenceMs: number;
+}
+
+/** The replica consistency check (node/consistency/). */
+export interface VerifySettings {
+  /** The pace of background passes; 0 disables them. */
+  readonly bytesPerSecond: number;
+  /** The time between two background passes over a slot that is written to. */
+  readonly intervalMs: number;
+  /** The size of the range that one log entry asks for. */
+  readonly stepBytes: number;
 }
 
 export interface RouterSettings {

@@ -19,6 +19,7 @@ export interface Risk {
     | 'no-leader'
     | 'few-copies'
     | 'few-machines'
+    | 'diverged'
     | 'certificate';
   readonly text: string;
 }

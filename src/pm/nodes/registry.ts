@@ -7,6 +7,7 @@
  */
 
 import type { Activity } from '../../cluster/activity.js';
+import type { Mismatch } from '../../cluster/consistency.js';
 import type {
   DamagedMember,
   GroupMember,
@@ -149,6 +150,10 @@ export class NodeRegistry {
 
   certificateEndsMs(nodeId: number): number | undefined {
     return this.nodes.get(nodeId)?.report?.certificateEndsMs;
+  }
+
+  mismatchesOf(nodeId: number): readonly Mismatch[] {
+    return this.nodes.get(nodeId)?.report?.mismatches ?? [];
   }
 
   replicaOf(nodeId: number, groupId: number): ReplicaReport | undefined {
