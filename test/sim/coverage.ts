@@ -46,6 +46,7 @@ export const RARE_PATHS = [
   'removed leader hands over',
   'newcomers elected',
   'read served by a follower',
+  'replica digests compared',
   'group slept',
   'sleeping leader woken',
   'sleeper woken by a node that is gone',

@@ -223,6 +223,7 @@ export const QUIET_WORLD: Scenario = {
       outgoingMax: 2,
       incomingMax: 2,
     },
+    verify: { bytesPerSecond: 0, intervalMs: 3_600_000, stepBytes: 4 * KIB },
     binlog: { segmentBytes: KIB, binlogBytesMax: 1024 * KIB, freeBytesMin: 0 },
     connection: DEFAULT_CONNECTION_LIMITS,
   },

@@ -4,6 +4,7 @@
  * They change nothing and are put in once a process; one world runs at a time, and what they see is its. A method that is no longer
  * there is an error at the start, so that no path is lost in silence.
  */
+import { ConsistencyChecker } from '../../src/node/consistency/checker.js';
 import { Forwarder } from '../../src/node/routing/forwarder.js';
 import type { NodeSlot } from '../../src/node/world/node-slot.js';
 import { Leader } from '../../src/raft/leader.js';
@@ -201,5 +202,10 @@ around(Requests.prototype, 'readIndexKnown', (requests: object, [context, index]
 
 around(Reads.prototype, 'repliesTo', (reads, [group], call) => {
   probed!.readRan(reads['slot'] as NodeSlot, group as Group);
+  return call();
+});
+
+around(ConsistencyChecker.prototype, 'conclude', (_self, _given, call) => {
+  met('replica digests compared');
   return call();
 });

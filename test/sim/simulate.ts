@@ -18,7 +18,7 @@ import { probe } from './probes.js';
 import { QueueWorkload } from './queue-workload.js';
 import { scanMeets } from './scan-all.js';
 import { type ClientSettings, type Next, SimClient } from './sim-clients.js';
-import { type Form, type Scenario, scenarioOf } from './swarm.js';
+import { type Form, type Scenario, scenarioOf, verifySettings } from './swarm.js';
 import { judgeUnits, startUnits } from './unit-clients.js';
 import { type Command, foundIn, Workload } from './workload.js';
 import { World, type WorldOptions } from './world.js';
@@ -86,7 +86,8 @@ export interface RunOptions {
 
 export function simulate(seed: number, options: RunOptions = {}): Promise<RunResult> {
   const { say, turnEach } = options;
-  const scenario = restricted(scenarioOf(seed, options.form), options);
+  const drawn = scenarioOf(seed, options.form);
+  const scenario = restricted({ ...drawn, node: { ...drawn.node, verify: verifySettings(seed) } }, options);
   const world = { seed, scenario, ...(say && { say }), ...(turnEach && { turnEach }) };
   return runWorld(world, (own) => randomRun(own, options));
 }

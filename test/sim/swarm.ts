@@ -351,6 +351,7 @@ function nodeSettings(
       readBytesMax: 1024 * KIB,
       campaignStaggerMs: Math.floor(electionTimeoutMs / 8),
     },
+    verify: { bytesPerSecond: 0, intervalMs: 3_600_000, stepBytes: KIB },
     checkpoint: checkpointSettings(random),
     binlog: {
       segmentBytes: pick(random, [1 * KIB, 32 * KIB, 1024 * KIB]),
@@ -370,6 +371,14 @@ function nodeSettings(
     },
     connection: { ...DEFAULT_CONNECTION_LIMITS, requestsPerTurnMax: pick(random, [1, 256]) },
   };
+}
+
+/** Two random runs in three have the consistency check. The rest keep their idle periods, in which groups quiesce. */
+export function verifySettings(seed: number): NodeSettings['verify'] {
+  const random = seededRandom(seed, 0xd16e57);
+  const stepBytes = pick(random, [KIB, 8 * KIB, 256 * KIB]);
+  const stepsPerSecond = pick(random, [0, 4, 10]);
+  return { stepBytes, bytesPerSecond: stepsPerSecond * stepBytes, intervalMs: pick(random, [300, 1500]) };
 }
 
 /** A lease is as good as the clock that counts it. */

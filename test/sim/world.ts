@@ -43,6 +43,8 @@ export interface WorldOptions {
   readonly watch?: DiskWatch | undefined;
   /** A turn of Node's loop for each event, for the test that it makes no difference. */
   readonly turnEach?: boolean;
+  /** Log messages that would fail the run, but that the test provokes on purpose. */
+  readonly expectedFaults?: RegExp;
   /** Where the nodes' logs go; nowhere by default. */
   readonly say?: (line: string) => void;
 }
@@ -388,7 +390,7 @@ export class World {
         'it takes in',
       );
       if (isBehind) this.counted('member behind a merge');
-      if (isFault && !isBehind)
+      if (isFault && !isBehind && this.options.expectedFaults?.test(message) !== true)
         this.scheduler.fail(new Error(`${who}: ${message} ${JSON.stringify(fields)}`));
       say?.(`${this.scheduler.nowMs.toFixed(3)} ${who} ${level} ${message} ${JSON.stringify(fields ?? {})}`);
     };
@@ -404,6 +406,9 @@ const TELLING_LINES: Readonly<Record<string, readonly [path: RarePath | undefine
   'replica is damaged and stays shut': [undefined, true],
   'the engine is damaged; a fresh one takes its place': [undefined, true],
   'malformed message from a peer': [undefined, true],
+  'replicas have diverged; the minority is quarantined and will be rebuilt': [undefined, true],
+  'replicas have diverged and no majority agrees; nothing is repaired': [undefined, true],
+  'could not compute a digest for the consistency check': [undefined, true],
 };
 const LATELY_US = 2_000_000;
 const POLL_US = 10_000;
