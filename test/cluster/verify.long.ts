@@ -1,0 +1,139 @@
+/** A row that is changed in one replica's LevelDB, with a valid checksum, is found and repaired while clients work without an error. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { signal, waitUntil } from '../../jepsen-style/processes.js';
+import { readStoredStates } from '../../src/slot/checkpoint/states.js';
+import { placeOf, recordKey } from '../../src/slot/model/keys.js';
+import { encodeRecord } from '../../src/slot/state/record.js';
+import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
+import { sealedRows } from '../../src/storage/engine/sealed-engine.js';
+import { KeyWriters } from './key-writers.js';
+import { type Outcome, run } from './processes.js';
+import { TALUS, TalusCluster } from './talus-cluster.js';
+
+const NODES = [1, 2, 3];
+const WAIT_MS_MAX = 180_000;
+const POLL_MS = 1000;
+const KEYS = 3000;
+const VICTIM = 'key:1234';
+const RIGHT = 'right'.repeat(20);
+
+let cluster: TalusCluster;
+
+before(async () => {
+  cluster = await TalusCluster.start({
+    args: ['--slots', '1', '--leader', 'node-1'],
+    environment: { TALUS_VERIFY_BYTES_PER_SECOND: '0', TALUS_VERIFY_INTERVAL_SECONDS: '1' },
+  });
+  await call(1, ['MSET', ...Array.from({ length: KEYS }, (_, at) => [`key:${at}`, RIGHT]).flat()]);
+  await call(1, ['SET', 'large', 'x'.repeat(1 << 20), 'EX', '3600']);
+});
+
+after(() => cluster?.stop());
+
+/** Sends the commands on one connection, and returns the text of the last reply. */
+async function call(node: number, ...commands: readonly (readonly string[])[]): Promise<string | undefined> {
+  const client = await cluster.connect(node, WAIT_MS_MAX);
+  let text: string | undefined;
+  for (const command of commands) {
+    const outcome = await client.call(...command);
+    assert.ok(outcome.kind === 'ok', JSON.stringify(outcome));
+    text = outcome.reply.kind === 'bulk' ? outcome.reply.text : undefined;
+  }
+  client.close();
+  return text;
+}
+
+function talus(...words: readonly string[]): Promise<Outcome> {
+  return run(process.execPath, [TALUS, ...words, '--pm', cluster.pmAddress]);
+}
+
+function valueOn(node: number): Promise<string | undefined> {
+  return call(node, ['READONLY'], ['GET', VICTIM]);
+}
+
+async function until(what: string, condition: () => Promise<boolean>): Promise<void> {
+  assert.ok(
+    await waitUntil(() => condition().catch(() => false), WAIT_MS_MAX, POLL_MS),
+    `waited for ${what}`,
+  );
+}
+
+async function sumOf(metric: string): Promise<number> {
+  const values = await Promise.all(NODES.map((node) => cluster.metric(node, metric)));
+  return values.reduce((sum, value) => sum + value);
+}
+
+/** Stops the node, changes the value in its engine, and starts it again. Node 1 is the preferred leader. */
+async function corrupt(node: number): Promise<void> {
+  const name = `node-${node}`;
+  const pid = cluster.pidOf(name);
+  signal(pid, 'SIGTERM');
+  await until('the stop', async () => !cluster.processes().includes(pid));
+  const engine = sealedRows(await openLevelEngine(join(cluster.dataDir, name, 'engine')));
+  const [stored] = (await readStoredStates(engine)).byReplica.values();
+  const key = recordKey(stored!.stateId, placeOf(Buffer.from(VICTIM)), Buffer.from(VICTIM));
+  assert.deepEqual(await engine.get(key), encodeRecord(RIGHT));
+  await engine.write([{ kind: 'put', key, value: encodeRecord('wrong') }], { sync: true });
+  await engine.close();
+  cluster.startAgain(name);
+  await until('the start', async () => (await valueOn(node)) === 'wrong');
+  await until('node 1 to lead', async () => (await cluster.metric(1, 'talus_slots_led')) === 1);
+}
+
+async function withWriters(work: () => Promise<void>): Promise<void> {
+  await call(1, ['EVAL', "for _, k in ipairs(redis.call('keys', 'w*')) do redis.call('del', k) end", '0']);
+  const writers = new KeyWriters(cluster.addresses);
+  try {
+    await writers.progress(100, WAIT_MS_MAX);
+    await work();
+    await writers.progress(100, WAIT_MS_MAX);
+  } finally {
+    await writers.stop();
+  }
+  assert.deepEqual([...writers.refusals], []);
+  await writers.assertAllThere(cluster.addresses[0]!);
+}
+
+test('verify succeeds on equal replicas, and rejects an unknown table', async () => {
+  const { code, stdout, stderr } = await talus('verify');
+  assert.equal(code, 0, stderr);
+  assert.match(stdout, /^checked 1 slot, 3066 rows \(1\.\d MiB\): all replicas are equal\n$/);
+  const unknown = await talus('verify', 'nothing');
+  assert.deepEqual([unknown.code, unknown.stderr], [1, 'talus: there is no table "nothing"\n']);
+});
+
+test('verify finds a changed row on a follower, and status shows it until the repair is confirmed', async () => {
+  await corrupt(3);
+  await withWriters(async () => {
+    const { code, stdout } = await talus('verify', 'default');
+    assert.equal(code, 2, stdout);
+    assert.match(stdout, /table default, slot 0: the data on node-3 \(\d\) differed from the majority's/);
+    await until('the risk', async () =>
+      /AT RISK[\s\S]*the data on node-3/.test((await talus('status')).stdout),
+    );
+    assert.equal(await sumOf('talus_verify_mismatches_total'), 1);
+    assert.match(readFileSync(join(cluster.dataDir, 'node-1', 'log'), 'utf8'), /replicas have diverged/);
+    await until('the repair', async () => (await talus('verify')).code === 0);
+    await until('the risk to end', async () => !/AT RISK/.test((await talus('status')).stdout));
+  });
+  assert.equal(await valueOn(3), RIGHT);
+});
+
+test('the background check finds a changed row on the leader, which hands over and is rebuilt', async () => {
+  await corrupt(1);
+  await withWriters(async () => {
+    for (const node of NODES) await call(node, ['CONFIG', 'SET', 'verify-bytes-per-second', '1mb']);
+    await until('the mismatch', async () => (await cluster.metric(1, 'talus_verify_mismatches_total')) === 1);
+    await until(
+      'the repair',
+      async () => (await valueOn(1)) === RIGHT && (await sumOf('talus_replicas')) === 3,
+    );
+    await until('a clean pass', async () => !/AT RISK/.test((await talus('status')).stdout));
+  });
+  for (const node of NODES) assert.equal(await valueOn(node), RIGHT);
+  assert.equal(await sumOf('talus_replicas_damaged'), 0);
+  assert.equal((await talus('verify')).code, 0);
+});

@@ -1,0 +1,211 @@
+/** The digest of a range of rows depends only on the log, sees what the engine holds, and does a bounded amount of work. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { NEW_PASS, type RowCursor } from '../../src/cluster/consistency.js';
+import { FEATURE_LEVEL } from '../../src/cluster/features.js';
+import { gate, isRead } from '../../src/commands/table.js';
+import { type DigestResult, digestRange, type RangeDigest } from '../../src/node/consistency/digest.js';
+import { seededRandom } from '../../src/random.js';
+import type { BodyLimits } from '../../src/slot/model/body.js';
+import type { CommandEntry } from '../../src/slot/model/entry.js';
+import type { Argv } from '../../src/slot/model/machine.js';
+import type { EngineWrite } from '../../src/storage/engine/engine.js';
+import { randomModules, randomNewer } from '../conformance/random-newer.js';
+import { onTheWire } from '../conformance/replicas.js';
+import { Home } from '../slot/home.js';
+import { argv } from '../slot/tiny-machine.js';
+
+/** Small enough that most values have pages. */
+const LIMITS: BodyLimits = {
+  inlineEntriesMax: 3,
+  inlineBytesMax: 80,
+  pageBytesTarget: 100,
+  stringBytesMax: 60,
+  chunkBytes: 24,
+};
+const START: RowCursor = { row: NEW_PASS.row, page: NEW_PASS.page };
+const START_MS = 1_700_000_000_000;
+const EVERYTHING = 1 << 30;
+
+async function openReplica(seed: number, isByRange = false): Promise<Home> {
+  const replica = new Home(seededRandom(seed), LIMITS, onTheWire(2));
+  replica.isByRange = isByRange;
+  await replica.open();
+  return replica;
+}
+
+function entryOf(commands: readonly Argv[], timeMs = START_MS): CommandEntry {
+  return { rules: FEATURE_LEVEL, timeMs, seedHigh: 1, seedLow: 2, groups: [{ kind: 'lone', commands }] };
+}
+
+async function write(replica: Home, lines: readonly string[]): Promise<void> {
+  await replica.append(entryOf(lines.map(argv)));
+}
+
+function checkpoint(replica: Home): Promise<void> {
+  return replica.bag.until(replica.checkpointer.round());
+}
+
+function digest(replica: Home, from = START, bytes = EVERYTHING): Promise<DigestResult> {
+  return replica.bag.until(digestRange(replica.engine, replica.state, { from, bytes }));
+}
+
+/** The digests of a whole pass. */
+async function pass(replica: Home, bytes: number): Promise<readonly RangeDigest[]> {
+  const digests: RangeDigest[] = [];
+  for (let from: RowCursor | undefined = START; from !== undefined; from = digests.at(-1)!.next) {
+    const result = await digest(replica, from, bytes);
+    assert.ok(result.kind === 'digest', result.kind);
+    digests.push(result);
+  }
+  return digests;
+}
+
+for (const [name, generate, isByRange] of [
+  ['all data types', randomNewer, false],
+  ['all data types in a table by range', randomNewer, true],
+  ['documents, filters and sketches', randomModules, false],
+] as const) {
+  test(`replicas have equal digests whatever they have checkpointed, cached or applied since: ${name}`, async () => {
+    const random = seededRandom(isByRange ? 2 : 1);
+    const replicas = await Promise.all([1, 2, 3].map((seed) => openReplica(seed, isByRange)));
+    // The first replica never writes a checkpoint, the second is always in the middle of one, and the third also restarts and evicts.
+    const [, writing, restarting] = replicas as [Home, Home, Home];
+    const writes = [...generate(3, 400)].filter((command) => {
+      const request = gate(command);
+      return request.kind !== 'refused' && !isRead(request.row);
+    });
+    let from = START;
+    let passes = 0;
+    let round = Promise.resolve();
+    for (let at = 0; at < writes.length; at += 4) {
+      if (random.below(4) === 0) {
+        await writing.bag.until(round);
+        round = writing.checkpointer.round();
+        await writing.bag.draw();
+      }
+      if (random.below(3) === 0) await checkpoint(restarting);
+      if (random.below(30) === 0) await restarting.restart(true);
+      if (random.below(3) === 0) restarting.state.evict(0);
+      const step = { from, bytes: 1 + random.below(8000) };
+      const pending = replicas.map(({ engine, state }) => digestRange(engine, state, step));
+      const entry = entryOf(writes.slice(at, at + 4), START_MS + 100 * at);
+      for (const replica of replicas) await replica.append(entry);
+      const [first, ...others] = await Promise.all(
+        pending.map((result, i) => replicas[i]!.bag.until(result)),
+      );
+      // A flush in the next entry makes all of them skip.
+      for (const other of others) assert.deepEqual(other, first, `at write ${at}`);
+      if (first?.kind !== 'digest') continue;
+      from = first.next ?? START;
+      if (first.next === undefined) passes++;
+    }
+    assert.ok(passes >= 2, `only ${passes} passes were completed`);
+  });
+}
+
+for (const isByRange of [false, true]) {
+  test(`thousands of unwritten keys, deletions and expiries give the digests of their checkpoint, by ${isByRange ? 'range' : 'hash'}`, async () => {
+    const replica = await openReplica(1, isByRange);
+    const each = (line: (at: number) => string): readonly string[] =>
+      Array.from({ length: 1200 }, (_, at) => line(at));
+    await write(
+      replica,
+      each((at) => `set key${at} old ex ${1000 + (at % 7)}`),
+    );
+    await checkpoint(replica);
+    await write(
+      replica,
+      each((at) => (at % 4 > 0 ? `del key${at}` : `set key${at} new ex ${2000 + (at % 3)}`)),
+    );
+    const unwritten = await pass(replica, 12_000);
+    await checkpoint(replica);
+    assert.deepEqual(await pass(replica, 12_000), unwritten);
+    assert.equal(
+      unwritten.reduce((sum, { rows }) => sum + rows, 0),
+      2 * 300,
+    );
+  });
+}
+
+const DATA = [
+  'set plain value',
+  'set expiring value ex 100',
+  `rpush list ${Array.from({ length: 50 }, (_, at) => `item${at}`).join(' ')}`,
+  `set long ${'x'.repeat(200)}`,
+  'bf.reserve filter 0.01 100',
+  'bf.add filter element',
+];
+
+async function replicaWithData(): Promise<Home> {
+  const replica = await openReplica(1);
+  await write(replica, DATA);
+  replica.state.internal.publish(new Map([['script/1', Buffer.from('return 1')]]));
+  await checkpoint(replica);
+  return replica;
+}
+
+test('any row that is changed in the engine or missing from it changes the digest, although the pool has a clean version', async () => {
+  const replica = await replicaWithData();
+  const before = await digest(replica);
+  const { poolBytes } = replica.state;
+  const put = (write: EngineWrite): Promise<void> =>
+    replica.bag.until(replica.engine.write([write], { sync: true }));
+  const areas = new Set<number>();
+  // The last row is the meta row, which may differ between replicas.
+  for (const [key, value] of (await replica.rows()).slice(0, -1)) {
+    areas.add(key[4]! & (key[4]! < 0x80 ? 0x40 : 0xff));
+    const changed = Buffer.concat([value.subarray(0, -1), Buffer.from([(value.at(-1) ?? 0) ^ 1])]);
+    for (const harm of [
+      { kind: 'put', key, value: changed },
+      { kind: 'delete', key },
+    ] as const) {
+      await put(harm);
+      assert.notDeepEqual(await digest(replica), before, `${harm.kind} ${key.toString('hex')}`);
+    }
+    await put({ kind: 'put', key, value });
+  }
+  assert.deepEqual([...areas], [0x00, 0x40, 0x80, 0xa0], 'records, pages, expiries and internal records');
+  assert.deepEqual(await digest(replica), before);
+  assert.equal(replica.state.poolBytes, poolBytes);
+});
+
+test('a record that cannot be decoded is reported as unreadable', async () => {
+  const replica = await replicaWithData();
+  const [key] = (await replica.rows())[0]!;
+  await replica.bag.until(
+    replica.engine.write([{ kind: 'put', key, value: Buffer.from('junk') }], { sync: true }),
+  );
+  assert.equal((await digest(replica)).kind, 'unreadable');
+});
+
+test('a huge value is checked in bounded steps, each row once, and nothing is loaded into the pool', async () => {
+  const replica = await openReplica(1);
+  await write(replica, [`set huge ${'x'.repeat(24 * 500)}`]);
+  await checkpoint(replica);
+  replica.state.evict(0);
+  const { poolBytes } = replica.state;
+  const steps = await pass(replica, 4000);
+  assert.ok(steps.every(({ rows }) => rows <= 4000 / 256 + 1));
+  assert.equal(
+    steps.reduce((sum, { rows }) => sum + rows, 0),
+    1 + 500,
+  );
+  assert.equal(replica.state.poolBytes, poolBytes);
+});
+
+test('there is no digest if a later checkpoint begins during the read', async () => {
+  const replica = await replicaWithData();
+  const result = digestRange(replica.engine, replica.state, { from: START, bytes: EVERYTHING });
+  await write(replica, ['set plain other']);
+  replica.state.freeze();
+  assert.deepEqual(await replica.bag.until(result), { kind: 'skipped' });
+});
+
+test('digests stay the same across releases, which compare them with each other during an upgrade', async () => {
+  const steps = await pass(await replicaWithData(), 4000);
+  assert.deepEqual(
+    steps.map(({ hash, rows }) => `${rows} ${hash.slice(0, 16)}`),
+    ['13 f82c7da519fdf342', '11 8ddc5f2fef04ae72'],
+  );
+});
