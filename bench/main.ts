@@ -27,6 +27,7 @@ import { runSoak } from './soak.js';
 import { runStorage } from './storage.js';
 import { runSubscribers } from './subscribers.js';
 import { runUnits } from './units.js';
+import { runVerify } from './verify.js';
 
 type Measurement = (args: readonly string[]) => Promise<Verdict>;
 
@@ -54,6 +55,7 @@ const MEASUREMENTS: Readonly<Record<string, readonly [run: Measurement, what: st
   drops: [runDrops, 'the same when its packets to its peers are dropped without a word'],
   quiet: [runQuiet, 'full load without faults: no election'],
   reads: [runReads, 'GET by lease beside GET by read index'],
+  verify: [runVerify, 'throughput with and without the background consistency check: --pairs 10'],
   ranges: [
     runRanges,
     'keys that only grow, in a table by range that splits itself, and by hash: --keys 10000000',
