@@ -7,6 +7,9 @@ import type { ModuleKind } from '../module-kinds.js';
 /** Year 144,683. Talus keeps later times inexactly, and a live import adds to them (transfer/held-expiries.ts), so later ones become this one. */
 export const LATEST_MS = 2 ** 52;
 
+/** Year 4199: the latest expiry that Redis accepts for a hash field. Valkey, and earlier versions of Talus, store later ones. */
+export const LATEST_FIELD_MS = 2 ** 46 - 1;
+
 export type Value =
   | { readonly kind: 'string'; readonly bytes: Buffer }
   | { readonly kind: 'list' | 'set'; readonly elements: Iterable<Buffer>; readonly count: number }

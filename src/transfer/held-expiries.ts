@@ -9,7 +9,7 @@
 import type { Env } from '../env.js';
 import { openPayload, sealPayload } from '../rdb/payload.js';
 import { fieldsThatExpire } from '../rdb/read-value.js';
-import { LATEST_MS } from '../rdb/value.js';
+import { LATEST_FIELD_MS, LATEST_MS } from '../rdb/value.js';
 import { writeValue } from '../rdb/write-value.js';
 import { type Asker, ask } from './asker.js';
 import { type Argv, bytesOf, type Word } from './commands.js';
@@ -19,6 +19,12 @@ import { scan } from './scan.js';
 
 /** 36,000 years: longer than any real expiry, and within what a time may be. */
 const HELD_MS = 2 ** 50;
+/**
+ * A field's expiry may not exceed `LATEST_FIELD_MS`, so fields are held in a narrower range: times up to the year 2248 are shifted to the
+ * years 3363 to 3642. Later times need no holding.
+ */
+const FIELDS_HELD_MS = 5 * 2 ** 43;
+const FIELDS_SPAN_MS = 2 ** 43;
 
 /** In one script, so that no client's own expiry is changed: clients may use the table already. */
 const RELEASE = `local at = redis.call('PEXPIRETIME', KEYS[1])
@@ -29,7 +35,7 @@ const RELEASE_FIELDS = `local page = redis.call('HSCAN', KEYS[1], ARGV[2], 'COUN
 for at = 1, #page[2], 2 do
   local field = page[2][at]
   local time = redis.call('HPEXPIRETIME', KEYS[1], 'FIELDS', 1, field)[1]
-  if time >= tonumber(ARGV[1]) then
+  if time >= tonumber(ARGV[1]) and time < ARGV[1] + ${FIELDS_SPAN_MS} then
     redis.call('HPEXPIREAT', KEYS[1], string.format('%.0f', time - ARGV[1]), 'FIELDS', 1, field)
   end
 end
@@ -49,11 +55,20 @@ export function withHeldExpiry(argv: Argv): Held {
   const at = placeOfTime(name, argv);
   return at === undefined
     ? { argv, ofFields: false }
-    : { argv: argv.with(at, heldWord(argv[at]!)), ofFields };
+    : { argv: argv.with(at, (ofFields ? heldFieldTime : heldWord)(argv[at]!)), ofFields };
 }
 
 function heldWord(time: Word): number {
   return Math.min(Number(String(time)), LATEST_MS) + HELD_MS;
+}
+
+function heldFieldTime(time: Word): number {
+  const atMs = Number(String(time));
+  if (atMs < FIELDS_SPAN_MS) return atMs + FIELDS_HELD_MS;
+  // A time within the range of held times would be mistaken for one, so it moves to the end of that range.
+  if (atMs >= FIELDS_HELD_MS)
+    return Math.min(Math.max(atMs, FIELDS_HELD_MS + FIELDS_SPAN_MS), LATEST_FIELD_MS);
+  return atMs;
 }
 
 /** Where a command's options begin. */
@@ -90,9 +105,11 @@ function withHeldFields(payload: Buffer): Buffer | undefined {
   const fields = opened && fieldsThatExpire(opened);
   if (fields === undefined) return undefined;
   const held = fields.map((field) =>
-    field.expireAtMs === undefined ? field : { ...field, expireAtMs: field.expireAtMs + HELD_MS },
+    field.expireAtMs === undefined ? field : { ...field, expireAtMs: heldFieldTime(field.expireAtMs) },
   );
-  return sealPayload(writeValue({ kind: 'hash', count: held.length, fields: held, firstDeathMs: HELD_MS }));
+  return sealPayload(
+    writeValue({ kind: 'hash', count: held.length, fields: held, firstDeathMs: FIELDS_SPAN_MS }),
+  );
 }
 
 /** Gives all keys of a table their real expiries back, and with `hasFields` those of hashes' fields, too. */
@@ -119,7 +136,7 @@ async function releaseFields(asker: Asker, env: Env, select: Argv, keys: readonl
   while (left.length > 0) {
     const [, ...next] = await ask(asker, env, [
       select,
-      ...left.map(({ key, cursor }): Argv => ['EVAL', RELEASE_FIELDS, 1, key, HELD_MS, cursor!]),
+      ...left.map(({ key, cursor }): Argv => ['EVAL', RELEASE_FIELDS, 1, key, FIELDS_HELD_MS, cursor!]),
     ]);
     left = left
       .map(({ key }, at) => ({ key, cursor: textOf(next[at]) }))

@@ -6,7 +6,7 @@
 import { ByteWriter } from '../bytes.js';
 import type { Env } from '../env.js';
 import { writeLength } from '../rdb/strings.js';
-import type { Field, Value } from '../rdb/value.js';
+import { type Field, LATEST_FIELD_MS, type Value } from '../rdb/value.js';
 import { writeElements, writeHead } from '../rdb/write-value.js';
 import { parseDouble } from '../resp/number.js';
 import type { Reply } from '../resp/reply.js';
@@ -133,7 +133,9 @@ export class LargeValues {
     const times = itemsOf(await this.ask(['HPEXPIRETIME', key, 'FIELDS', names.length, ...names]));
     return fields.map((field, at) => {
       const expireAtMs = expiryOf(times[at]);
-      return expireAtMs === undefined ? field : { ...field, expireAtMs };
+      return expireAtMs === undefined
+        ? field
+        : { ...field, expireAtMs: Math.min(expireAtMs, LATEST_FIELD_MS) };
     });
   }
 

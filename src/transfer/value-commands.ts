@@ -10,7 +10,14 @@ import { grouped } from '../grouped.js';
 import { pushAll } from '../lists.js';
 import { bytesOfElements, chunksOf, comesInChunks, piecesOf } from '../rdb/filter-chunks.js';
 import { sealPayload } from '../rdb/payload.js';
-import type { Field, ModuleElement, Part, StreamEntry, StreamRest } from '../rdb/value.js';
+import {
+  type Field,
+  LATEST_FIELD_MS,
+  type ModuleElement,
+  type Part,
+  type StreamEntry,
+  type StreamRest,
+} from '../rdb/value.js';
 import { writeValue } from '../rdb/write-value.js';
 import { type Argv, sizeOf, type Word } from './commands.js';
 import { idText, streamRestCommands } from './stream-rest-commands.js';
@@ -145,7 +152,9 @@ function* inPieces<Element>(
 /** One command for all fields that expire at the same time. */
 function* expireFields(key: Buffer, fields: readonly Field[]): Generator<Argv> {
   const mortal = fields.filter(({ expireAtMs }) => expireAtMs !== undefined);
-  for (const [timeMs, expiring] of grouped(mortal, ({ expireAtMs }) => expireAtMs!)) {
+  for (const [timeMs, expiring] of grouped(mortal, ({ expireAtMs }) =>
+    Math.min(expireAtMs!, LATEST_FIELD_MS),
+  )) {
     const names = expiring.map((field) => field.key);
     yield ['HPEXPIREAT', key, timeMs, 'FIELDS', names.length, ...names];
   }

@@ -158,12 +158,16 @@ test('absolute times are held, and no others', () => {
 });
 
 test('times of fields are held like those of keys, wherever they stand', () => {
-  const heldMs = 2 ** 50;
+  const heldMs = 5 * 2 ** 43;
   const far = (line: string): string[] => withHeldExpiry(line.split(' ')).argv.map(String);
+  const fieldTime = (atMs: number): number => Number(far(`HPEXPIREAT h ${atMs} FIELDS 1 f`)[2]);
+  assert.equal(fieldTime(2 ** 43), 2 ** 43, 'a time that is centuries away is not held');
+  assert.equal(fieldTime(heldMs + 5), heldMs + 2 ** 43, 'a real time is never mistaken for a held one');
+  assert.equal(fieldTime(2 ** 60), 2 ** 46 - 1, "Valkey's later times are capped");
   assert.equal(far('HPEXPIREAT h 5 FIELDS 1 f')[2], String(heldMs + 5));
   assert.equal(far('HSETEX h FNX PXAT 5 FIELDS 1 f v')[4], String(heldMs + 5));
   assert.deepEqual(far('HSETEX h FIELDS 1 pxat 5'), ['HSETEX', 'h', 'FIELDS', '1', 'pxat', '5']);
-  assert.equal(far('MSETEX 1 pxat v PXAT 5').at(-1), String(heldMs + 5));
+  assert.equal(far('MSETEX 1 pxat v PXAT 5').at(-1), String(2 ** 50 + 5));
   const fields = [
     { key: Buffer.from('mortal'), value: Buffer.from('1'), expireAtMs: 7 },
     { key: Buffer.from('immortal'), value: Buffer.from('2') },
