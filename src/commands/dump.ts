@@ -9,7 +9,7 @@ import { ElementReader } from '../rdb/element-reader.js';
 import { Input, MalformedValue, ShortInput, ValueTooLarge } from '../rdb/input.js';
 import { openPayload, type Payload, sealPayload } from '../rdb/payload.js';
 import { countAbout, readValue } from '../rdb/read-value.js';
-import type { Field, Part, Value } from '../rdb/value.js';
+import { type Field, LATEST_FIELD_MS, type Part, type Value } from '../rdb/value.js';
 import { writeValue } from '../rdb/write-value.js';
 import { bulk, NULL, OK } from '../resp/reply.js';
 import { scoreOfSortKey, sortKeyOf } from '../slot/model/keys.js';
@@ -21,6 +21,7 @@ import { type Args, CommandError, type ReadRow, type WriteRow } from './command.
 import { syntaxError } from './errors.js';
 import { expireAt, MILLISECONDS, MILLISECONDS_AT } from './expire-time.js';
 import { READ_KEY, REPLACE_KEY } from './key-specs.js';
+import { followsRedis74 } from './levels.js';
 import { moduleTypes } from './module-types.js';
 import { storeStream, streamValue } from './streams/dump.js';
 import { checkValueLength, wholeString } from './strings/value.js';
@@ -41,13 +42,16 @@ const dump = {
   arity: 2,
   ...traits('keyspace', ['readonly']),
   keys: READ_KEY,
-  read(view, args) {
+  read(view, args, ctx) {
     const record = view.get(args[1]!);
-    return record === undefined ? NULL : bulk(sealPayload(writeValue(valueAt(view, args[1]!, record))));
+    if (record === undefined) return NULL;
+    const latestFieldMs = followsRedis74(ctx) ? LATEST_FIELD_MS : Number.POSITIVE_INFINITY;
+    return bulk(sealPayload(writeValue(valueAt(view, args[1]!, record, latestFieldMs))));
   },
 } as const satisfies ReadRow;
 
-function valueAt(view: View, key: Buffer, record: KeyRecord): Value {
+/** Field expiries are capped at `latestFieldMs`, because Redis rejects a whole value or file with a much later one. */
+function valueAt(view: View, key: Buffer, record: KeyRecord, latestFieldMs: number): Value {
   switch (record.kind) {
     case 'string':
       return { kind: 'string', bytes: wholeString(view, key, record) };
@@ -63,7 +67,8 @@ function valueAt(view: View, key: Buffer, record: KeyRecord): Value {
       const fields = view.fields(key);
       const { count, nextDeathMs } = fields;
       if (nextDeathMs === undefined) return { kind: 'hash', count, fields: fields.all() };
-      return { kind: 'hash', count, firstDeathMs: nextDeathMs, fields: withExpiries(fields) };
+      const firstDeathMs = Math.min(nextDeathMs, latestFieldMs);
+      return { kind: 'hash', count, firstDeathMs, fields: withExpiries(fields, latestFieldMs) };
     }
     case 'zset': {
       const { members } = view.sorted(key);
@@ -85,10 +90,12 @@ function moduleValue(view: View, key: Buffer, module: ModuleKind): Value {
   return { kind: 'module', module, version, elements: elementsOf(view, key) };
 }
 
-function withExpiries(fields: Fields): Field[] {
+function withExpiries(fields: Fields, latestMs: number): Field[] {
   const pairs = [...fields.all()];
   const expiries = fields.expiries(pairs.map(({ key }) => key));
-  return pairs.map((pair, i) => (expiries[i] === undefined ? pair : { ...pair, expireAtMs: expiries[i] }));
+  return pairs.map((pair, i) =>
+    expiries[i] === undefined ? pair : { ...pair, expireAtMs: Math.min(expiries[i], latestMs) },
+  );
 }
 
 type ModulePart = Extract<Part, { kind: 'module' }>;

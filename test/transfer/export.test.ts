@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { RdbReader } from '../../src/rdb/file-reader.js';
 import type { Part } from '../../src/rdb/value.js';
 import { ReplyDecoder } from '../../src/resp/decoder.js';
@@ -25,7 +26,7 @@ const long = (text: string): string => text.padEnd(400, '.');
 /** One slot, with transactions; the first `interrupted` of them find that somebody was faster. */
 class OneSlot implements Asker {
   readonly connections = 1;
-  private readonly slot = new FakeSlot(1000);
+  readonly slot = new FakeSlot(1000);
   private queued: Reply[] | undefined;
 
   constructor(private interrupted = 0) {}
@@ -145,4 +146,25 @@ test('a key that can not be read ends the export, which names it: nothing is lef
     for await (const _ of exportedFile({ asker, env: realEnv, spool }));
   };
   await assert.rejects(readAll, /key "fine" can't be exported: ERR too large/);
+});
+
+test('field expiries that an older version stored beyond the limit of Redis are exported as that limit', async () => {
+  const asker = new OneSlot();
+  const names = Array.from({ length: COUNT }, (_, at) => long(`f${at}`));
+  asker.slot.rules = 6;
+  await asker.askAll([
+    ['HSET', 'small', 'late', 1, 'soon', 2],
+    ['HSET', 'large', 'late', 1, 'soon', 2, ...names.flatMap((name) => [name, name])],
+    ...['small', 'large'].flatMap((key): Argv[] => [
+      ['HEXPIREAT', key, 1_800_000_000_000, 'FIELDS', 1, 'late'],
+      ['HPEXPIREAT', key, LATER_MS, 'FIELDS', 1, 'soon'],
+    ]),
+  ]);
+  asker.slot.rules = FEATURE_LEVEL;
+  const values = await exported(asker);
+  for (const key of ['small', 'large']) {
+    const fields = values.get(key)!.flatMap((part) => (part.kind === 'hash' ? part.fields : []));
+    const times = fields.flatMap(({ expireAtMs }) => expireAtMs ?? []).sort((one, other) => one - other);
+    assert.deepEqual(times, [LATER_MS, 2 ** 46 - 1], key);
+  }
 });

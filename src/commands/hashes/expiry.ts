@@ -5,12 +5,15 @@
  * named twice is handled twice, as if by two commands.
  */
 import { packed, unpacked } from '../../bytes.js';
+import { LATEST_FIELD_MS } from '../../rdb/value.js';
 import { array, integer, NULL, type Reply } from '../../resp/reply.js';
 import type { EditableFields, Pair, ReadContext, Txn, WriteContext } from '../../slot/model/txn.js';
 import type { Args, ReadRow, WriteRow } from '../command.js';
+import { invalidExpireTime } from '../errors.js';
 import { MILLISECONDS, MILLISECONDS_AT, SECONDS, SECONDS_AT, type TimeUnit } from '../expire-time.js';
 import { holds } from '../expiry.js';
 import { CHANGE_KEY, READ_KEY, TAKE_KEY, UPDATE_KEY } from '../key-specs.js';
+import { followsRedis74 } from '../levels.js';
 import { traits } from '../traits.js';
 import {
   type AccessOptions,
@@ -45,6 +48,11 @@ function expireFields(hash: EditableFields, names: readonly Buffer[], atMs: numb
   else hash.expire(distinct(names).map((name) => ({ name, atMs })));
 }
 
+/** Redis rejects later times, and so could not load an export that contains one. */
+function checkLimit(atMs: number | undefined, ctx: WriteContext, command: string): void {
+  if (atMs !== undefined && atMs > LATEST_FIELD_MS && followsRedis74(ctx)) throw invalidExpireTime(command);
+}
+
 function expireRow(name: string, summary: string, unit: TimeUnit): WriteRow {
   return {
     name,
@@ -59,7 +67,11 @@ function expireRow(name: string, summary: string, unit: TimeUnit): WriteRow {
       fieldExpireAt(args[2]!, unit, 0, name);
       expireOptions(args);
     },
-    write: (txn, args, { nowMs }) => runExpire(txn, args, fieldExpireAt(args[2]!, unit, nowMs, name), nowMs),
+    write(txn, args, ctx) {
+      const atMs = fieldExpireAt(args[2]!, unit, ctx.nowMs, name);
+      checkLimit(atMs, ctx, name);
+      return runExpire(txn, args, atMs, ctx.nowMs);
+    },
   };
 }
 
@@ -161,13 +173,15 @@ const hgetex = {
   ...traits('hash', ['write', 'fast']),
   keys: CHANGE_KEY,
   validate: (args: Args) => void givenExpireAt(hgetexOptions(args), 0, 'hgetex'),
-  write(txn, args, { nowMs }) {
+  write(txn, args, ctx) {
+    const { nowMs } = ctx;
     const options = hgetexOptions(args);
     const { fields } = options;
     const hash = editHash(txn, args[1]!);
     const values = hash.getAll(fields);
     const there = fields.filter((_, i) => values[i] !== undefined);
     const atMs = givenExpireAt(options, nowMs, 'hgetex');
+    checkLimit(atMs, ctx, 'hgetex');
     if (atMs !== undefined) expireFields(hash, there, atMs, nowMs);
     if (options.isWordGiven) {
       const expiries = hash.expiries(there);
@@ -187,8 +201,11 @@ const hsetex = {
   ...traits('hash', ['write', 'denyoom', 'fast']),
   keys: UPDATE_KEY,
   validate: (args: Args) => void givenExpireAt(hsetexOptions(args), 0, 'hsetex'),
-  write(txn, args, { nowMs }: WriteContext) {
+  write(txn, args, ctx) {
+    const { nowMs } = ctx;
     const options = hsetexOptions(args);
+    // An invalid time is an error even if the condition fails. Entries of lower levels check the condition first.
+    if (followsRedis74(ctx)) checkLimit(givenExpireAt(options, nowMs, 'hsetex'), ctx, 'hsetex');
     const pairs: Pair[] = [];
     for (let at = 0; at < options.fields.length; at += 2) {
       pairs.push({ key: options.fields[at]!, value: options.fields[at + 1]! });
