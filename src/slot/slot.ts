@@ -471,6 +471,7 @@ export class Slot<R>
     const first = run?.entry.groups[0];
     if (first?.kind === 'step' && first.step.kind === 'digest')
       this.report({ kind: 'digestDue', step: first.step });
+    if (run !== undefined && this.isLeader) this.shared.figures.fieldsExpired += run.expiredFields;
     this.serving.applied(entry, run);
   }
 

@@ -54,6 +54,7 @@ export class StatsSection {
       total_net_output_bytes: bytesSent,
       total_net_repl_output_bytes: this.figures.sent().bytes,
       rejected_connections: connectionsRejected,
+      expired_subkeys: pool?.fieldsExpired ?? 0,
       expired_keys: pool?.keysExpired ?? 0,
       keyspace_hits: pool?.keysFound ?? 0,
       keyspace_misses: pool?.keysMissed ?? 0,

@@ -8,6 +8,7 @@
 import { invariant } from '../../assert.js';
 import { RANGE_CHECK_LEVEL } from '../../cluster/features.js';
 import { type Random, seededRandom } from '../../random.js';
+import { bodyCount } from '../model/body.js';
 import { argumentsOf, type CommandEntry, decodeEntry } from '../model/entry.js';
 import { type CommandGroup, type Group, keysOf } from '../model/group.js';
 import { Announcements, type Pace } from '../model/heavy.js';
@@ -23,7 +24,7 @@ import {
   type ScriptUser,
   type WriteContext,
 } from '../model/txn.js';
-import { expiryOf } from '../state/cached-record.js';
+import { expiresWithFields, expiryOf } from '../state/cached-record.js';
 import type { Due } from '../state/expiry.js';
 import { isDue } from '../state/keyspace.js';
 import { RangeCache } from '../state/ranges.js';
@@ -50,6 +51,8 @@ export class EntryRun<R> {
   readonly ranges = new RangeCache();
   /** Number of expired keys that were removed. */
   expired = 0;
+  /** Number of expired hash fields that were removed. */
+  expiredFields = 0;
   /** The run loads the entry's keys, then removes expired keys, then applies the groups. */
   private phase: 'keys' | 'due' | 'groups' = 'keys';
   /** Expiries that were taken out of the index, to be removed. */
@@ -147,7 +150,12 @@ export class EntryRun<R> {
     const diesMs = cached === 'absent' ? undefined : expiryOf(cached.record);
     if (isDue(diesMs, this.entry.timeMs)) {
       this.expired++;
-      if (this.isFollowed) this.notices.push({ key: keyOf(name), eventClass: 'x', event: 'expired' });
+      const record = cached === 'absent' ? undefined : cached.record;
+      if (typeof record === 'object' && record.kind === 'hash' && expiresWithFields(record)) {
+        this.expiredFields += bodyCount(record.body);
+        this.notify(name, 'h', 'hexpired');
+        this.notify(name, 'g', 'del');
+      } else this.notify(name, 'x', 'expired');
       return this.state.publish(name, undefined);
     }
     if (this.fieldsLeft === 0) return this.state.expiry.added(due);
@@ -157,6 +165,12 @@ export class EntryRun<R> {
     const { fieldsLeft } = this;
     invariant(removed <= fieldsLeft, 'an entry removes more fields than it may', { removed, fieldsLeft });
     this.fieldsLeft -= removed;
+    this.expiredFields += removed;
+    if (removed > 0) this.notify(name, 'h', 'hexpired');
+  }
+
+  private notify(name: string, eventClass: string, event: string): void {
+    if (this.isFollowed) this.notices.push({ key: keyOf(name), eventClass, event });
   }
 
   private takeDue(): readonly Due[] {

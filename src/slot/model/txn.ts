@@ -211,6 +211,8 @@ export interface KeyChange {
 export interface KeyFacts {
   readonly kind: KeyRecord['kind'];
   readonly expireAtMs: number | undefined;
+  /** The key is a hash, and `expireAtMs` is the time at which its last field expires. */
+  readonly expiresWithFields?: boolean;
 }
 
 /** A user with limited rights. Every replica must decide alike what a script may call, so the rights are logged with the command. */

@@ -71,6 +71,11 @@ export function expiryOf(record: KeptRecord | undefined): number | undefined {
   return record.kind === 'hash' ? earlier(expireAtMs, timesOf(record.body)?.lastMs) : expireAtMs;
 }
 
+/** Whether the key is a hash whose fields all expire before the key itself does. */
+export function expiresWithFields(record: KeptRecord | undefined): boolean {
+  return typeof record === 'object' && expiryOf(record) !== record.expireAtMs;
+}
+
 /** When something has to be removed: the key, or the first of its fields. The index of expiries has this time. */
 export function dueOf(record: KeptRecord | undefined): number | undefined {
   if (record === undefined || typeof record === 'string') return undefined;

@@ -17,6 +17,8 @@ export interface PoolFigures {
   keysMissed: number;
   /** Expired keys that were removed, in slots that this node leads. */
   keysExpired: number;
+  /** The same for fields of hashes. */
+  fieldsExpired: number;
   /** Replicas here that became leaders because the one before them was lost: not a group's first, nor by a hand-over. */
   elections: number;
 }
@@ -41,6 +43,7 @@ export function noPoolFigures(): PoolFigures {
     keysFound: 0,
     keysMissed: 0,
     keysExpired: 0,
+    fieldsExpired: 0,
     elections: 0,
   };
 }

@@ -31,6 +31,7 @@ import type { PageNumber, TreePage } from '../tree/tree.js';
 import {
   type CachedRecord,
   dueOf,
+  expiresWithFields,
   expiryOf,
   generationOf,
   type KeptRecord,
@@ -350,5 +351,6 @@ export class WriteTxn extends BaseView implements Txn, PageHandle {
 const NO_LIVES: ReadonlySet<string> = new Set();
 
 function factsOf(record: KeptRecord | undefined): KeyFacts | undefined {
-  return record === undefined ? undefined : { kind: kindOf(record), expireAtMs: expiryOf(record) };
+  if (record === undefined) return undefined;
+  return { kind: kindOf(record), expireAtMs: expiryOf(record), expiresWithFields: expiresWithFields(record) };
 }
