@@ -20,6 +20,7 @@ const MANTISSA_BITS = 64;
 /** Exponents of a mantissa's last bit: that of the smallest denormal, and one above that of the largest number. */
 const EXPONENT_MIN = -16445;
 const EXPONENT_MAX = 16384 - MANTISSA_BITS;
+export const LARGEST: Finite = { kind: 'finite', mantissa: 2n ** 64n - 1n, exponent: EXPONENT_MAX };
 /** Decimal magnitudes that are beyond the format for certain, so that no giant power is computed for them. */
 const MAGNITUDE_MAX = 5000;
 /** Redis copies the text into a buffer of this size first. */

@@ -10,7 +10,15 @@ import { type Args, CommandError, type WriteRow } from '../command.js';
 import { syntaxError } from '../errors.js';
 import { positiveExpireAt } from '../expire-time.js';
 import { CHANGE_KEY } from '../key-specs.js';
-import { addLongDoubles, formatLongDouble, type LongDouble, negative, signOf } from '../long-double.js';
+import { followsRedis74 } from '../levels.js';
+import {
+  addLongDoubles,
+  formatLongDouble,
+  LARGEST,
+  type LongDouble,
+  negative,
+  signOf,
+} from '../long-double.js';
 import { floatArgument } from '../number.js';
 import { traits } from '../traits.js';
 import { expiryOption, type GivenExpiry } from './string.js';
@@ -44,7 +52,7 @@ const PLAIN: Options = {
   onlyWithoutExpiry: false,
 };
 
-function optionsOf(args: Args): Options {
+export function increxOptions(args: Args): Options {
   let options = PLAIN;
   for (let at = 2; at < args.length; at++) {
     const expiry = expiryOption(args, at, options.expiry, options.persist);
@@ -84,6 +92,7 @@ interface Arithmetic<Value> {
   read(bytes: Buffer): Value;
   /** undefined beyond what the type holds. */
   add(one: Value, other: Value): Value | undefined;
+  /** The increment that was applied. Throws CommandError if the type cannot hold it. */
   subtract(one: Value, other: Value): Value;
   isBelow(one: Value, other: Value): boolean;
   /** The type's own bound, in the direction of the increment. */
@@ -98,12 +107,14 @@ const INTEGERS: Arithmetic<bigint> = {
     const sum = one + other;
     return sum > INT64_MAX || sum < INT64_MIN ? undefined : sum;
   },
-  subtract: (one, other) => one - other,
+  subtract(one, other) {
+    if (inInt64(one - other) === undefined) throw new CommandError('ERR applied increment would overflow');
+    return one - other;
+  },
   isBelow: (one, other) => one < other,
   limit: (by) => (by > 0n ? INT64_MAX : INT64_MIN),
   text: String,
-  // From one end to the other is more than 64 bits say.
-  reply: (value) => integer(inInt64(value) ?? (value > 0n ? INT64_MAX : INT64_MIN)),
+  reply: (value) => integer(inInt64(value)!),
 };
 
 const FLOATS: Arithmetic<LongDouble> = {
@@ -113,14 +124,33 @@ const FLOATS: Arithmetic<LongDouble> = {
     return value;
   },
   add: addLongDoubles,
-  subtract: (one, other) => addLongDoubles(one, negative(other))!,
-  isBelow: (one, other) => signOf(addLongDoubles(one, negative(other))!) < 0,
-  limit: () => undefined,
+  subtract(one, other) {
+    const difference = addLongDoubles(one, negative(other));
+    if (difference === undefined) throw new CommandError('ERR applied increment would be Infinity');
+    return difference;
+  },
+  // The difference overflows only if the signs differ.
+  isBelow: (one, other) => signOf(addLongDoubles(one, negative(other)) ?? one) < 0,
+  limit: (by) => (signOf(by) > 0 ? LARGEST : negative(LARGEST)),
   text: formatLongDouble,
   reply(value) {
     const text = formatLongDouble(value);
     return { kind: 'double', value: Number(text), text };
   },
+};
+
+/** Entries below `REDIS_74_LEVEL` apply an increment that exceeds 64 bits, and reply with the nearest one that fits. */
+const LEGACY_INTEGERS: Arithmetic<bigint> = {
+  ...INTEGERS,
+  subtract: (one, other) => BigInt(inInt64(one - other) ?? (one > other ? INT64_MAX : INT64_MIN)),
+};
+
+/** Entries below `REDIS_74_LEVEL` never saturate at the type's limit, and fail with an internal error if a difference overflows. */
+const LEGACY_FLOATS: Arithmetic<LongDouble> = {
+  ...FLOATS,
+  subtract: (one, other) => addLongDoubles(one, negative(other))!,
+  isBelow: (one, other) => signOf(addLongDoubles(one, negative(other))!) < 0,
+  limit: () => undefined,
 };
 
 const increx = {
@@ -135,19 +165,22 @@ const increx = {
   ...traits('string', ['write', 'denyoom', 'fast']),
   keys: CHANGE_KEY,
   validate(args: Args) {
-    const options = optionsOf(args);
+    const options = increxOptions(args);
     if (options.expiry !== undefined) positiveExpireAt(options.expiry.time, options.expiry.unit, 0, 'increx');
     if (options.byFloat) checkBounds(FLOATS, options);
     else checkBounds(INTEGERS, options);
   },
   write(txn, args, ctx) {
-    const options = optionsOf(args);
+    const options = increxOptions(args);
+    const isCurrent = followsRedis74(ctx);
+    // The check in `validate` passes bounds whose difference overflows; entries of lower levels failed on them.
+    if (options.byFloat && !isCurrent) checkBounds(LEGACY_FLOATS, options);
     const old = stringAt(txn, args[1]!);
     if (options.condition !== 'none' && (old !== undefined) !== (options.condition === 'present'))
       return NULL;
     return options.byFloat
-      ? increment(FLOATS, txn, args[1]!, old, options, ctx)
-      : increment(INTEGERS, txn, args[1]!, old, options, ctx);
+      ? increment(isCurrent ? FLOATS : LEGACY_FLOATS, txn, args[1]!, old, options, ctx)
+      : increment(isCurrent ? INTEGERS : LEGACY_INTEGERS, txn, args[1]!, old, options, ctx);
   },
 } as const satisfies WriteRow;
 
@@ -172,9 +205,10 @@ function increment<Value>(
   const next = bounded(numbers, before, options);
   if (next === undefined) return array([numbers.reply(before), numbers.reply(numbers.read(NONE))]);
   const expireAtMs = expiryAfter(old, options, ctx.nowMs);
+  const applied = numbers.subtract(next, before);
   if (expireAtMs !== undefined && expireAtMs <= ctx.nowMs) txn.delete(key);
   else txn.put(key, { kind: 'string', value: Buffer.from(numbers.text(next)), expireAtMs });
-  return array([numbers.reply(next), numbers.reply(numbers.subtract(next, before))]);
+  return array([numbers.reply(next), numbers.reply(applied)]);
 }
 
 /** undefined where the result is out of bounds and must not be brought back. */
