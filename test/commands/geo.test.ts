@@ -7,6 +7,8 @@ import {
   cosine,
   distanceM,
   distanceOfLatitudesM,
+  exactDistanceM,
+  legacyDistanceM,
   type Place,
   sine,
 } from '../../src/commands/geo/sphere.js';
@@ -73,11 +75,17 @@ test('distances are the same on every machine: these bits were computed once for
     out.writeDoubleBE(value);
     return out.toString('hex');
   };
-  const random = seededRandom(5);
-  let mixed = 0;
-  for (let round = 0; round < 1000; round++) {
-    const distance = distanceM(anyPlace(random), anyPlace(random));
-    for (const digit of bits(distance)) mixed = (Math.imul(mixed, 31) + digit.charCodeAt(0)) | 0;
-  }
-  assert.equal(mixed, -33816374);
+  const digest = (distanceOf: typeof distanceM): number => {
+    const random = seededRandom(5);
+    let mixed = 0;
+    for (let round = 0; round < 1000; round++) {
+      const distance = distanceOf(anyPlace(random), anyPlace(random));
+      for (const digit of bits(distance)) mixed = (Math.imul(mixed, 31) + digit.charCodeAt(0)) | 0;
+    }
+    return mixed;
+  };
+  assert.deepEqual(
+    [legacyDistanceM, distanceM, exactDistanceM].map(digest),
+    [-33816374, 626563627, -860091270],
+  );
 });

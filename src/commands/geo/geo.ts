@@ -3,17 +3,18 @@
  */
 import { array, bulk, NULL, NULL_ARRAY, type Reply } from '../../resp/reply.js';
 import { scoreOfSortKey } from '../../slot/model/keys.js';
-import type { View } from '../../slot/model/txn.js';
+import type { ReadContext, View } from '../../slot/model/txn.js';
 import { isWord } from '../arguments.js';
 import { type Args, CommandError, type ReadRow, type WriteRow } from '../command.js';
 import { syntaxError } from '../errors.js';
 import { READ_KEY, UPDATE_KEY } from '../key-specs.js';
+import { followsRedis74 } from '../levels.js';
 import { scoreArgument } from '../sorted-sets/score.js';
 import { sortedAt } from '../sorted-sets/sorted-set.js';
 import { type Addition, addScored, type Option } from '../sorted-sets/zadd.js';
 import { traits } from '../traits.js';
 import { geohashText, LATITUDE_MAX, LONGITUDE_MAX, placeOfScore, scoreOfPlace } from './geohash.js';
-import { distanceM, type Place } from './sphere.js';
+import { type Distance, distanceM, legacyDistanceM, type Place } from './sphere.js';
 
 const READ = { group: 'geo', ...traits('geo', ['readonly']), keys: READ_KEY } as const;
 
@@ -41,6 +42,10 @@ export function unitArgument(word: Buffer): number {
     throw new CommandError('ERR unsupported unit provided. please use M, KM, FT, MI');
   }
   return named[1];
+}
+
+export function distanceFor(ctx: ReadContext): Distance {
+  return followsRedis74(ctx) ? distanceM : legacyDistanceM;
 }
 
 /** Four digits after the point say enough, whatever the unit. */
@@ -140,10 +145,12 @@ const geodist = {
     if (args.length === 5) unitArgument(args[4]!);
     if (args.length > 5) throw syntaxError();
   },
-  read(view, args) {
+  read(view, args, ctx) {
     const unit = args[4] === undefined ? 1 : unitArgument(args[4]);
     const [one, other] = placesOf(view, args[1]!, [args[2]!, args[3]!]);
-    return one === undefined || other === undefined ? NULL : distanceReply(distanceM(one, other) / unit);
+    return one === undefined || other === undefined
+      ? NULL
+      : distanceReply(distanceFor(ctx)(one, other) / unit);
   },
 } as const satisfies ReadRow;
 

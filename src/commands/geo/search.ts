@@ -6,18 +6,19 @@
  */
 import { array, bulk, EMPTY_ARRAY, integer, type Reply } from '../../resp/reply.js';
 import { sortKeyOf } from '../../slot/model/keys.js';
-import type { Sorted, View } from '../../slot/model/txn.js';
+import type { ReadContext, Sorted, View } from '../../slot/model/txn.js';
 import { within } from '../collection.js';
 import type { Args, ReadRow, WriteRow } from '../command.js';
 import { keyAfter, keyAt, keys, READ_KEY } from '../key-specs.js';
+import { followsRedis74 } from '../levels.js';
 import { scoredOf } from '../sorted-sets/score.js';
 import { sortedAt } from '../sorted-sets/sorted-set.js';
 import { storeSorted } from '../store.js';
 import { traits } from '../traits.js';
-import { distanceReply, placeReply } from './geo.js';
+import { distanceFor, distanceReply, placeReply } from './geo.js';
 import { placeOfScore, rangesWithin } from './geohash.js';
 import { type Form, type Query, queryOf, type Shape } from './query.js';
-import { distanceM, distanceOfLatitudesM, type Place } from './sphere.js';
+import { type Distance, distanceOfLatitudesM, exactDistanceM, type Place } from './sphere.js';
 
 interface Near {
   readonly member: Buffer;
@@ -30,22 +31,23 @@ function search(
   view: View,
   args: Args,
   form: Form,
+  ctx: ReadContext,
 ): { readonly query: Query; readonly found: readonly Near[] } {
   const set = sortedAt(view, args[form.kind === 'searchstore' ? 2 : 1]!);
   const query = queryOf(args, form, set);
   if (set === undefined) return { query, found: [] };
-  return { query, found: chosen(membersNear(set, query), query) };
+  return { query, found: chosen(membersNear(set, query, distanceFor(ctx)), query) };
 }
 
 /** With ANY the search ends as soon as there are enough. */
-function membersNear(set: Sorted, { center, shape, any, count }: Query): Near[] {
+function membersNear(set: Sorted, { center, shape, any, count }: Query, distanceM: Distance): Near[] {
   const found: Near[] = [];
   for (const { from, to } of rangesWithin({ center: center!, ...extent(shape!) })) {
     const ranks = { from: set.scores.below(sortKeyOf(from)), to: set.scores.below(sortKeyOf(to)) };
     for (const { key } of within(set.scores, ranks)) {
       const { member, score } = scoredOf(key);
       const place = placeOfScore(score);
-      const distance = distanceWithin(shape!, center!, place);
+      const distance = distanceWithin(shape!, center!, place, distanceM);
       if (distance !== undefined) found.push({ member, score, place, distanceM: distance });
       if (any && found.length >= count) return found;
     }
@@ -61,7 +63,7 @@ function extent(shape: Shape): { readonly upM: number; readonly acrossM: number 
 }
 
 /** undefined outside of the shape. A box is measured along the meridian, and across where the member is. */
-function distanceWithin(shape: Shape, center: Place, place: Place): number | undefined {
+function distanceWithin(shape: Shape, center: Place, place: Place, distanceM: Distance): number | undefined {
   const { unitM } = shape;
   if (shape.kind === 'circle') {
     const distance = distanceM(center, place);
@@ -108,8 +110,8 @@ function readRow(name: string, since: string, arity: number, summary: string, ki
     arity,
     summary,
     ...READ,
-    read(view, args) {
-      const { query, found } = search(view, args, { kind, mayStore: false });
+    read(view, args, ctx) {
+      const { query, found } = search(view, args, { kind, mayStore: false }, ctx);
       return shown(found, query);
     },
   };
@@ -133,12 +135,14 @@ function writeRow(
     ...traits('geo', ['write', 'denyoom']),
     ...(keySpecs && { keys: keySpecs }),
     mayOnlyRead: (args) => keySpecs?.places(args).every(({ flags }) => flags.includes('RO')) === true,
-    write(txn, args) {
-      const { query, found } = search(txn, args, { kind, mayStore: true });
+    write(txn, args, ctx) {
+      const { query, found } = search(txn, args, { kind, mayStore: true }, ctx);
       if (query.store === undefined) return shown(found, query);
-      const scored = found.map(({ member, score, distanceM: meters }) => ({
-        member,
-        score: query.storesDistance ? meters / query.shape!.unitM : score,
+      const meters = (near: Near): number =>
+        followsRedis74(ctx) ? exactDistanceM(query.center!, near.place) : near.distanceM;
+      const scored = found.map((near) => ({
+        member: near.member,
+        score: query.storesDistance ? meters(near) / query.shape!.unitM : near.score,
       }));
       return integer(storeSorted(txn, query.store, scored));
     },

@@ -5,6 +5,7 @@
  * its kin may differ in the last digit from one V8 to the next; what stands here uses sums, products, quotients and square roots, which
  * IEEE 754 defines to the last bit. The series are as exact as a double can show.
  */
+import { roundedArcsine, roundedCosine, roundedSine } from './rounded-trigonometry.js';
 
 const EARTH_RADIUS_M = 6372797.560856;
 const RADIANS_A_DEGREE = Math.PI / 180;
@@ -18,13 +19,41 @@ export interface Place {
   readonly latitude: number;
 }
 
-export function distanceM(one: Place, other: Place): number {
-  const acrossHalf = sine(radians(other.longitude - one.longitude) / 2);
+export type Distance = (one: Place, other: Place) => number;
+
+interface Trigonometry {
+  sine(angle: number): number;
+  cosine(angle: number): number;
+  arcsine(value: number): number;
+}
+
+const SERIES: Trigonometry = { sine, cosine, arcsine };
+const ROUNDED: Trigonometry = {
+  sine: roundedSine,
+  cosine: roundedCosine,
+  arcsine: (value) => (value >= 1 ? HALF_PI : roundedArcsine(value, arcsine(value))),
+};
+
+/** The distance by Redis' formula. It may differ from Redis' in the last digit or two. */
+export const distanceM: Distance = (one, other) =>
+  haversineM(one, other, radians(other.longitude) - radians(one.longitude), SERIES);
+
+/** Slower than `distanceM`, but with correctly rounded functions as in Redis' C library. For distances that are stored with all digits. */
+export const exactDistanceM: Distance = (one, other) =>
+  haversineM(one, other, radians(other.longitude) - radians(one.longitude), ROUNDED);
+
+/** The distance for log entries below `REDIS_74_LEVEL`, which subtract the longitudes before they convert them to radians. */
+export const legacyDistanceM: Distance = (one, other) =>
+  haversineM(one, other, radians(other.longitude - one.longitude), SERIES);
+
+/** `across` is the difference of the longitudes in radians. */
+function haversineM(one: Place, other: Place, across: number, math: Trigonometry): number {
+  const acrossHalf = math.sine(across / 2);
   if (acrossHalf === 0) return distanceOfLatitudesM(one.latitude, other.latitude);
   const [south, north] = [radians(one.latitude), radians(other.latitude)];
-  const upHalf = sine((north - south) / 2);
-  const haversine = upHalf * upHalf + cosine(south) * cosine(north) * acrossHalf * acrossHalf;
-  return 2 * EARTH_RADIUS_M * arcsine(Math.sqrt(haversine));
+  const upHalf = math.sine((north - south) / 2);
+  const haversine = upHalf * upHalf + math.cosine(south) * math.cosine(north) * acrossHalf * acrossHalf;
+  return 2 * EARTH_RADIUS_M * math.arcsine(Math.sqrt(haversine));
 }
 
 export function distanceOfLatitudesM(one: number, other: number): number {

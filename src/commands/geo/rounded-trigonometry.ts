@@ -1,0 +1,76 @@
+/**
+ * Sine, cosine and arcsine, correctly rounded. Redis uses the C library's functions, which nearly always return the same bits.
+ *
+ * The series are summed in double-double arithmetic (Dekker, 1971): a value is the unevaluated sum of two doubles, which gives about 106
+ * bits. Only operations that IEEE 754 defines exactly are used, so every replica computes the same result.
+ */
+
+type Wide = readonly [high: number, low: number];
+
+/** Splits a double into two halves of 26 bits, whose products are exact. */
+const SPLITTER = 134_217_729;
+/** Smaller terms, relative to the first, no longer change the sum. */
+const NEGLIGIBLE = 1e-33;
+
+/** For -pi to pi. */
+export function roundedSine(angle: number): number {
+  return taylor(angle, 1)[0];
+}
+
+/** For -pi / 2 to pi / 2. */
+export function roundedCosine(angle: number): number {
+  return taylor(angle, 0)[0];
+}
+
+/** For 0 to below 1. One step of Newton's method corrects an estimate that is wrong in its last digits. */
+export function roundedArcsine(value: number, estimate: number): number {
+  const [high, low] = taylor(estimate, 1);
+  return estimate + (value - high - low) / Math.sqrt((1 - value) * (1 + value));
+}
+
+/** The series of the cosine begins with the power 0, that of the sine with the power 1. */
+function taylor(angle: number, firstPower: 0 | 1): Wide {
+  const factor = exactProduct(angle, -angle);
+  let term: Wide = [firstPower === 0 ? 1 : angle, 0];
+  let sum = term;
+  const smallest = Math.abs(term[0]) * NEGLIGIBLE;
+  for (let power = firstPower + 2; Math.abs(term[0]) > smallest; power += 2) {
+    term = divide(multiply(term, factor), power * (power - 1));
+    sum = add(sum, term);
+  }
+  return sum;
+}
+
+function exactSum(a: number, b: number): Wide {
+  const sum = a + b;
+  const fromB = sum - a;
+  return [sum, a - (sum - fromB) + (b - fromB)];
+}
+
+function exactProduct(a: number, b: number): Wide {
+  const product = a * b;
+  const [aHigh, bHigh] = [highHalf(a), highHalf(b)];
+  const [aLow, bLow] = [a - aHigh, b - bHigh];
+  return [product, aHigh * bHigh - product + aHigh * bLow + aLow * bHigh + aLow * bLow];
+}
+
+function highHalf(value: number): number {
+  const scaled = value * SPLITTER;
+  return scaled - (scaled - value);
+}
+
+function add(a: Wide, b: Wide): Wide {
+  const [high, low] = exactSum(a[0], b[0]);
+  return exactSum(high, low + a[1] + b[1]);
+}
+
+function multiply(a: Wide, b: Wide): Wide {
+  const [high, low] = exactProduct(a[0], b[0]);
+  return exactSum(high, low + a[0] * b[1] + a[1] * b[0]);
+}
+
+function divide(a: Wide, divisor: number): Wide {
+  const quotient = a[0] / divisor;
+  const [high, low] = exactProduct(quotient, divisor);
+  return exactSum(quotient, (a[0] - high - low + a[1]) / divisor);
+}
