@@ -1,4 +1,5 @@
 /** Runs the corpus of JSON documents (corpus-documents.ts, corpus-expressions.ts), and says of each case whether the answer is Redis 8's. */
+import { formatDouble } from '../../src/resp/number.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { execute } from '../commands/harness.js';
@@ -63,8 +64,9 @@ function plain(reply: Reply, isNewest: boolean): unknown {
       );
     case 'null':
       return null;
-    case 'integer':
     case 'double':
+      return isNewest ? reply.value : (reply.text ?? formatDouble(reply.value));
+    case 'integer':
     case 'boolean':
       return reply.value;
     default:

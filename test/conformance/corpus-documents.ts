@@ -20,6 +20,22 @@ const NESTED = '{"q":1,"in":{"q":"two","in":{"q":[3,4],"r":null}},"list":[{"q":{
 
 export const documentStories: readonly DocumentStory[] = [
   {
+    title:
+      'in RESP3 arithmetic returns an array of numbers for a legacy path too, and JSON.RESP returns doubles',
+    lines: `
+      json.set k $ {"i":1,"f":0.5,"s":"x"}
+      3 json.numincrby k .i 1 => [2]
+      3 json.nummultby k .f 3 => [1.5]
+      3 json.numpowby k .i 3 => [8]
+      3 json.numincrby k .s 1 => [null]
+      3 json.numincrby k .none 1 => []
+      json.numincrby k .i 1 => "9"
+      json.numincrby k .s 1 => ! does not contains a number
+      3 json.resp k .f => 1.5
+      3 json.resp k => ["{","i",9,"f",1.5,"s","x"]
+      json.resp k .f => "1.5"`,
+  },
+  {
     title: 'values are stored and read',
     lines: `
       json.set k $ {"b":1,"a":[true,null]} => "OK"

@@ -1,12 +1,24 @@
 /**
  * Documents and their parts, read.
  */
-import { array, bulk, either, error, integer, map, NULL, type Reply, simple } from '../../resp/reply.js';
+import {
+  array,
+  bulk,
+  double,
+  either,
+  error,
+  integer,
+  map,
+  NULL,
+  type Reply,
+  simple,
+} from '../../resp/reply.js';
 import type { View } from '../../slot/model/txn.js';
 import { INT64_MAX, isWord } from '../arguments.js';
 import { type Args, CommandError, type ReadRow } from '../command.js';
 import { syntaxError, wrongArity } from '../errors.js';
 import { keyAt, keys, keysBetween, READ_KEY } from '../key-specs.js';
+import { followsRedis74 } from '../levels.js';
 import { helpReply } from '../text.js';
 import { traits } from '../traits.js';
 import {
@@ -253,13 +265,14 @@ const resp = {
   summary: 'Returns the values at a path as replies of the protocol.',
   complexity: 'O(N) where N is the size of the values.',
   validate: (args: Args) => void askedOfResp(args),
-  read(view, args) {
+  read(view, args, ctx) {
     const path = askedOfResp(args);
     const document = documentAt(view, args[1]!);
     if (document === undefined) return NULL;
+    const fraction = followsRedis74(ctx) ? double : (value: number) => bulk(doubleText(value));
     return meansOne(path)
-      ? inWords(firstAt(document, path))
-      : array(valuesAt(document, path).map((value) => inWords(value)));
+      ? inWords(firstAt(document, path), fraction)
+      : array(valuesAt(document, path).map((value) => inWords(value, fraction)));
   },
 } as const satisfies ReadRow;
 
@@ -268,14 +281,15 @@ function askedOfResp([, , path]: Args): Asked {
 }
 
 /** Arrays and objects begin with their bracket, so that they are told from each other in any protocol. */
-function inWords(value: Json): Reply {
-  if (isArray(value)) return array([simple('['), ...Array.from(value.slice(0, value.length), inWords)]);
+function inWords(value: Json, fraction: (value: number) => Reply): Reply {
+  const nested = (inner: Json): Reply => inWords(inner, fraction);
+  if (isArray(value)) return array([simple('['), ...Array.from(value.slice(0, value.length), nested)]);
   if (isObject(value)) {
-    const members = [...value.members()].flatMap(([name, member]) => [bulk(name), inWords(member)]);
+    const members = [...value.members()].flatMap(([name, member]) => [bulk(name), nested(member)]);
     return array([simple('{'), ...members]);
   }
   if (typeof value === 'boolean') return simple(String(value));
-  return typeof value === 'number' ? bulk(doubleText(value)) : scalarReply(value as null | bigint | string);
+  return typeof value === 'number' ? fraction(value) : scalarReply(value as null | bigint | string);
 }
 
 const debug = {

@@ -4,10 +4,11 @@
  * Integers stay exact as long as both sides are integers of 64 bits with a sign, and never wrap; everything else is a double's arithmetic,
  * which is the same on every machine.
  */
-import { array, bulk, either, integer, NULL } from '../../resp/reply.js';
+import { array, bulk, either, error, integer, NULL } from '../../resp/reply.js';
 import { type Args, CommandError, type WriteRow } from '../command.js';
 import { wrongArity } from '../errors.js';
 import { UPDATE_KEY } from '../key-specs.js';
+import { followsRedis74 } from '../levels.js';
 import { checkValueLength } from '../strings/value.js';
 import { traits } from '../traits.js';
 import { changeEach, documentToChange, missingPath, pathArgument } from './answers.js';
@@ -57,7 +58,7 @@ function numberRow(name: string, summary: string, arithmetic: Arithmetic): Write
       pathArgument(args, 2);
       numberArgument(args[3]!);
     },
-    write(txn, args) {
+    write(txn, args, ctx) {
       const path = pathArgument(args, 2);
       const operand = numberArgument(args[3]!);
       const document = documentToChange(txn, args[1]!);
@@ -68,16 +69,15 @@ function numberRow(name: string, summary: string, arithmetic: Arithmetic): Write
         return result;
       });
       document.save();
-      if (path.isLegacy) {
-        const last = results.findLast((result) => result !== null);
-        if (last === undefined || last === null) throw missingPath(path, 'does not contains a number');
-        return bulk(scalarText(last));
-      }
-      const text = `[${results.map(scalarText).join(',')}]`;
-      return either(
-        bulk(text),
-        array(results.map((result) => (result === null ? NULL : numberReply(result)))),
-      );
+      const numbers = array(results.map((result) => (result === null ? NULL : numberReply(result))));
+      if (!path.isLegacy) return either(bulk(`[${results.map(scalarText).join(',')}]`), numbers);
+      // In RESP3 a legacy path gets the same reply as a JSONPath, even if it matches no number.
+      const last =
+        results.findLast((result) => result !== null) ?? missingPath(path, 'does not contains a number');
+      if (followsRedis74(ctx))
+        return either(last instanceof CommandError ? error(last.message) : bulk(scalarText(last)), numbers);
+      if (last instanceof CommandError) throw last;
+      return bulk(scalarText(last));
     },
   };
 }

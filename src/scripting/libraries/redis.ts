@@ -1,6 +1,8 @@
 /** The table `redis` of a script: commands, their replies, and Redis' functions for its log and its replicas. */
+import { followsRedis74 } from '../../commands/levels.js';
 import { formatDouble } from '../../resp/number.js';
-import type { Host, Library } from '../host.js';
+import type { Reply } from '../../resp/reply.js';
+import type { Host, Library, Surroundings } from '../host.js';
 import { pushError, pushReply } from '../replies.js';
 import { sha1Hex } from '../sha1.js';
 import { type LuaState, TYPE } from '../vm/lua-vm.js';
@@ -112,7 +114,13 @@ function callCommand(host: Host, state: LuaState, raises: boolean): number {
   vm.charge(CALL_STEPS + argv.length * ARGUMENT_STEPS);
   const reply = surroundings.call(argv);
   pushReply(host, state, reply);
-  return raises && reply.kind === 'error' ? vm.raise(state) : 1;
+  return raises && isError(reply, host, surroundings) ? vm.raise(state) : 1;
+}
+
+/** A module's command may fail in only one of the protocols. Entries of lower levels return that error instead of raising it. */
+function isError(reply: Reply, { protocol }: Host, { context }: Surroundings): boolean {
+  if (reply.kind !== 'either' || !followsRedis74(context)) return reply.kind === 'error';
+  return (protocol === 3 ? reply.resp3 : reply.resp2).kind === 'error';
 }
 
 /** The command's arguments, or the error in them. */
