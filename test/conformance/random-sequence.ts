@@ -111,9 +111,10 @@ class Dice {
     return this.pick([[], ['count', this.pick(['0', '1', '2', '5', '-1'])]]);
   }
 
-  bitRange(): string[] {
-    const range = [this.pick(INDEXES), this.pick(INDEXES), this.pick(['bit', 'byte', 'x'])];
-    return range.slice(0, this.random.below(4));
+  /** Only valid ranges: Redis 7.0 ignores an invalid one if the key is absent, and 7.4 rejects it. The corpora have the invalid ones. */
+  bitRange(lengths: readonly number[]): string[] {
+    const range = [this.pick(INDEXES), this.pick(INDEXES), this.pick(['bit', 'byte'])];
+    return range.slice(0, lengths[this.random.below(lengths.length)]);
   }
 
   /** Mostly a time of its own, so that GT and LT never hang on the moment of the call. */
@@ -309,8 +310,8 @@ const WIDE_MAKERS: readonly Make[] = [
   (dice) => ['lcs', dice.key(), dice.key(), ...dice.some(['len', 'idx', 'withmatchlen'])],
   (dice) => ['setbit', dice.key(), dice.pick(BIT_OFFSETS), dice.pick(['0', '1', '2'])],
   (dice) => ['getbit', dice.key(), dice.pick(BIT_OFFSETS)],
-  (dice) => ['bitcount', dice.key(), ...dice.bitRange()],
-  (dice) => ['bitpos', dice.key(), dice.pick(['0', '1']), ...dice.bitRange()],
+  (dice) => ['bitcount', dice.key(), ...dice.bitRange([0, 2, 3])],
+  (dice) => ['bitpos', dice.key(), dice.pick(['0', '1']), ...dice.bitRange([0, 1, 2, 3])],
   (dice) => ['bitop', dice.pick(['and', 'or', 'xor', 'not']), dice.key(), dice.key(), ...dice.some(KEYS)],
   (dice) => [
     'bitfield',

@@ -6,11 +6,12 @@
  */
 import { maxOf } from '../../lists.js';
 import { integer, type Reply } from '../../resp/reply.js';
-import type { Text, Txn, View } from '../../slot/model/txn.js';
+import type { ReadContext, Text, Txn, View } from '../../slot/model/txn.js';
 import { indexArgument, integerArgument, isWord, parseInteger } from '../arguments.js';
 import { type Args, CommandError, type ReadRow, type WriteRow } from '../command.js';
 import { syntaxError } from '../errors.js';
 import { CHANGE_KEY, keyAt, keys, keysFrom, READ_KEY } from '../key-specs.js';
+import { followsRedis74 } from '../levels.js';
 import { traits } from '../traits.js';
 import { plainString } from './string.js';
 import { editTextAt, stringAt, textAt, valueBytesMax, wholeString } from './value.js';
@@ -111,8 +112,12 @@ const bitcount = {
   read: runBitcount,
 } as const satisfies ReadRow;
 
-/** Arguments are looked at once the key is known to be there, as in Redis. */
-function runBitcount(view: View, args: Args): Reply {
+/** Entries below `REDIS_74_LEVEL` check the arguments only if the key exists. */
+function runBitcount(view: View, args: Args, ctx: ReadContext): Reply {
+  if (args.length > 2 && followsRedis74(ctx)) {
+    if (args.length < 4 || args.length > 5) throw syntaxError();
+    bitRange(0, indexArgument(args[2]!), indexArgument(args[3]!), args[4]);
+  }
   const text = textAt(view, args[1]!);
   if (text === undefined) return integer(0);
   if (args.length === 2) return integer(countBits(text.slice(0, text.length)));
@@ -177,8 +182,13 @@ function wantedBit(bytes: Buffer): 0 | 1 {
 }
 
 /** Beyond the string there are zeros, unless the range ends by itself. */
-function runBitpos(view: View, args: Args): Reply {
+function runBitpos(view: View, args: Args, ctx: ReadContext): Reply {
   const bit = wantedBit(args[2]!);
+  if (args.length > 3 && followsRedis74(ctx)) {
+    if (args.length > 6) throw syntaxError();
+    bitRange(0, indexArgument(args[3]!), 0, args[5]);
+    if (args[4] !== undefined) indexArgument(args[4]);
+  }
   const text = textAt(view, args[1]!);
   if (text === undefined) return integer(bit === 1 ? -1 : 0);
   if (args.length > 6) throw syntaxError();
