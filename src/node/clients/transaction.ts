@@ -169,16 +169,17 @@ export class Transaction {
   /** Ends the transaction for EXEC, and returns what to run or the error to answer. */
   take(): Queued | Reply {
     const { requests, tables, groupIds, isSpoiled, isUnguarded, watched } = this;
-    this.end();
+    // As in Redis, the watched keys stay watched after this error, and after that of DISCARD.
     if (requests === undefined) return error('ERR EXEC without MULTI');
+    this.end();
     if (isSpread({ groupIds, watched }) && !this.maySpread()) return CROSS_SLOT;
     return isSpoiled || isUnguarded ? ABORTED : { requests, tables, groupIds, watched };
   }
 
   discard(): Reply {
-    const { isOpen } = this;
+    if (!this.isOpen) return error('ERR DISCARD without MULTI');
     this.end();
-    return isOpen ? OK : error('ERR DISCARD without MULTI');
+    return OK;
   }
 
   end(): void {
