@@ -11,6 +11,7 @@ import { Redis } from 'ioredis';
 import { packageRoot, waitUntil } from '../../jepsen-style/processes.js';
 import { type Outcome, run } from './processes.js';
 import { TalusCluster } from './talus-cluster.js';
+import { within } from './within.js';
 
 const BUF = join(packageRoot(), 'node_modules', '.bin', 'buf');
 const ADMIN = 'talus.admin.v1.AdminService';
@@ -71,6 +72,29 @@ test('a bad request is told what was expected', async () => {
   assert.notEqual(code, 0);
   assert.match(stderr, /invalid_argument/);
   assert.match(stderr, /slots: 99999 is not valid, expected an integer from 1 to 16384/);
+});
+
+test('INFO keyspace lists only databases that the connection can select, and named tables have a section of their own', async (context) => {
+  const { table } = (await call(ADMIN, 'CreateTable', { name: 'store', slots: 1 })) as {
+    table: { tableId: string };
+  };
+  const client = new Redis(cluster.respPort(1));
+  context.after(() => client.disconnect());
+  const info = async (section: string) => (await client.info(section)).split('\r\n').slice(1, -1);
+  await client.set('plain', 1);
+  await within('the table is selectable', () => client.call('SELECT', 'store').then(Boolean, () => false));
+  await client.call('HSETEX', 'cart', 'EX', 1000, 'FIELDS', 1, 'item', 1);
+  const size = 'keys=1,expires=0,avg_ttl=0,subexpiry=1';
+  await within('the key is counted', async () => (await info('keyspace')).length > 0);
+  assert.deepEqual(await info('keyspace'), [`db${table.tableId}:${size}`]);
+  assert.equal(await client.call('SELECT', table.tableId), 'OK');
+  await client.call('SELECT', 0);
+  await within('the other key is counted', async () => (await info('keyspace')).length > 0);
+  assert.deepEqual(
+    (await info('keyspace')).map((line) => line.split(':')[0]),
+    ['db0'],
+  );
+  assert.ok((await info('tables')).includes(`table_store:id=${table.tableId},${size}`));
 });
 
 test('health answers', async () => {

@@ -55,7 +55,7 @@ export const fakeNode: NodeView = {
     [
       'Server',
       [
-        ['redis_version', '7.2.6'],
+        ['redis_version', '7.4.1'],
         ['tcp_port', '9221'],
       ],
     ],
@@ -131,6 +131,7 @@ export class FakeSession implements Session {
     select: (table) => this.select(table),
     users: { all: new Map(), isDefaultGuarded: false, change: async () => {} },
     mayGrant: () => true,
+    listedNumber: ({ tableId }) => tableId,
   };
   readonly replies = new ReplyMode();
   readonly channels = loneListener();

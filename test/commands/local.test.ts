@@ -108,7 +108,7 @@ test('CONFIG reads by pattern, and sets what can change: all that is named, or n
 });
 
 test('INFO lays sections out as Redis does', async () => {
-  const server = '# Server\\r\\nredis_version:7.2.6\\r\\ntcp_port:9221\\r\\n';
+  const server = '# Server\\r\\nredis_version:7.4.1\\r\\ntcp_port:9221\\r\\n';
   assert.equal(await answer('info server'), `"${server}"`);
   assert.equal(await answer('info'), `"${server}\\r\\n# Keyspace\\r\\ndb0:keys=1\\r\\n"`);
   assert.equal(await answer('info KEYSPACE nothing'), '"# Keyspace\\r\\ndb0:keys=1\\r\\n"');

@@ -2,7 +2,7 @@
  * What a node lets its operators see and change while it runs: slow commands, latencies, settings, the other clients. The rows that ask for
  * it are in slowlog.ts, latency.ts, config.ts and client-others.ts; node/ops/ and node/clients/ hold it.
  */
-import type { UserInfo } from '../../cluster/topology.js';
+import type { TableInfo, UserInfo } from '../../cluster/topology.js';
 import type { Reply } from '../../resp/reply.js';
 import type { Args } from '../key-specs.js';
 
@@ -85,6 +85,8 @@ export interface Standing {
   /** Could somebody show a password for this name? */
   knowsUser(name: string): boolean;
   readonly users: UsersView;
+  /** The number under which INFO lists the table as a database; undefined if the connection should not select it by a number. */
+  listedNumber(table: TableInfo): number | undefined;
   /** May it let others into the table? */
   mayGrant(table: string): boolean;
   /** Checks a password; on success the connection may use the user's table and has it selected. */

@@ -12,8 +12,8 @@ const SHARED = { group: 'server', since: '4.0.0', complexity: 'O(1)', arity: 2, 
 const FULL_SHARE = 0.95;
 
 /** INFO's numbers, by name. */
-async function figuresOf({ node, port }: Session): Promise<(name: string) => number> {
-  const fields = new Map((await node.info(port)).flatMap(([, section]) => section));
+async function figuresOf(session: Session): Promise<(name: string) => number> {
+  const fields = new Map((await session.node.info(session)).flatMap(([, section]) => section));
   return (name) => Number(fields.get(name) ?? 0);
 }
 

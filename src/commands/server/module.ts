@@ -1,7 +1,8 @@
 /**
- * MODULE and ROLE, as a Redis server without modules and replicas answers: client libraries and their users look whether there are any.
+ * MODULE and ROLE. Tools offer JSON documents and filters only if the server lists the modules that provide them in Redis, so Talus lists
+ * these as built in. No other module can be loaded. Clients see no replicas.
  */
-import { array, bulk, error, integer } from '../../resp/reply.js';
+import { array, bulk, error, integer, map, type Reply } from '../../resp/reply.js';
 import type { LocalRow } from '../command.js';
 import { wrongSubcommandUse } from '../errors.js';
 import { helpReply } from '../text.js';
@@ -12,21 +13,41 @@ const NOT_ALLOWED = error(
   'ERR MODULE command not allowed. If the enable-module-command option is set to "local", you can run it from a local connection, otherwise you need to set this option in the configuration file, and then restart the server.',
 );
 
+/** The modules whose commands are built in, with the version of Redis that they follow: 80800 is 8.8.0. */
+export const MODULES = [
+  { name: 'ReJSON', version: 80800 },
+  { name: 'bf', version: 80800 },
+] as const;
+
+/** The reply of MODULE LIST, which HELLO contains too. */
+export function moduleList(): Reply {
+  return array(
+    MODULES.map(({ name, version }) =>
+      map([
+        [bulk('name'), bulk(name)],
+        [bulk('ver'), integer(version)],
+        [bulk('path'), bulk('')],
+        [bulk('args'), array([])],
+      ]),
+    ),
+  );
+}
+
 const ADMIN = { group: 'server', ...traits([], ['admin', 'noscript']) } as const;
 
 const list = {
   name: 'module|list',
-  summary: 'Returns all loaded modules: there are none.',
+  summary: 'Returns the modules whose commands are built in.',
   since: '4.0.0',
   complexity: 'O(N) where N is the number of loaded modules.',
   arity: 2,
   ...ADMIN,
-  local: () => array([]),
+  local: moduleList,
 } as const satisfies LocalRow;
 
 const load = {
   name: 'module|load',
-  summary: 'Refused: there are no modules.',
+  summary: 'Rejected: modules cannot be loaded or unloaded.',
   since: '4.0.0',
   complexity: 'O(1)',
   arity: -3,
@@ -46,7 +67,7 @@ const help = {
   complexity: 'O(1)',
   arity: 2,
   ...traits([], ['loading', 'stale']),
-  local: () => helpReply('module', ['LIST', '    Loaded modules: there are none.']),
+  local: () => helpReply('module', ['LIST', '    Return the modules whose commands are built in.']),
 } as const satisfies LocalRow;
 
 const moduleRow: LocalRow = {

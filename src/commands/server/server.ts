@@ -31,7 +31,7 @@ async function runInfo(session: Session, args: Args): Promise<Reply> {
   const usual = wanted.size === 0 || wanted.has('default');
   const isShown = (title: string): boolean =>
     whole || wanted.has(title.toLowerCase()) || (usual && !NOT_DEFAULT.includes(title));
-  const sections = (await session.node.info(session.port)).filter(([title]) => isShown(title));
+  const sections = (await session.node.info(session)).filter(([title]) => isShown(title));
   const texts = sections.map(([title, fields]) => {
     const lines = fields.map(([field, value]) => `${field}:${value}\r\n`);
     return `# ${title}\r\n${lines.join('')}`;

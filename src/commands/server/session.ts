@@ -129,9 +129,9 @@ export interface NodeView extends NodeInside {
   };
   /** name, value, in the order of definition; secrets left out. */
   config(): readonly (readonly [string, string])[];
-  /** INFO's sections in order: title, then `field:value` pairs; as seen from the port that the client came in on. */
+  /** INFO's sections in order: title, then `field:value` pairs; as seen by this client. */
   info(
-    port: Session['port'],
+    client: Pick<Session, 'port' | 'current'>,
   ): Promise<readonly (readonly [string, readonly (readonly [string, string])[]])[]>;
 }
 

@@ -2,7 +2,7 @@
 import { invariant } from '../../assert.js';
 import type { Asker, ClientsView, ClientView } from '../../commands/server/inside.js';
 import type { Env, Timer } from '../../env.js';
-import { type ClientFacts, clientLine } from '../measures/client-line.js';
+import { type ClientFacts, clientLine, watchedKeys } from '../measures/client-line.js';
 import { Monitors } from './monitors.js';
 import { ClientPause } from './pause.js';
 
@@ -61,6 +61,17 @@ export class Clients implements ClientsView {
       }
     }
     return { all: all.size, orGone: orGone.size };
+  }
+
+  /** Number of clients that subscribe to a channel or pattern. */
+  get subscribers(): number {
+    return [...this.connected.values()].filter(({ channels }) => channels.isListening).length;
+  }
+
+  /** Number of clients that WATCH keys, and of the distinct keys that they watch. */
+  get watching(): { readonly clients: number; readonly keys: number } {
+    const each = [...this.connected.values()].map(watchedKeys).filter((keys) => keys.length > 0);
+    return { clients: each.length, keys: new Set(each.flat()).size };
   }
 
   /** All clients but those in MONITOR mode. */

@@ -9,7 +9,7 @@
  *   that have no password. Passwords that the connection gave earlier no longer count.
  * - Tables are known by id: one made again under the name of a dropped one is another table.
  */
-import { databaseNumber } from '../../cluster/databases.js';
+import { DATABASES_MAX, databaseNumber } from '../../cluster/databases.js';
 import { DEFAULT_TABLE_ID, type TableInfo, type UserInfo } from '../../cluster/topology.js';
 import type { Standing } from '../../commands/server/inside.js';
 import { error, OK, type Reply } from '../../resp/reply.js';
@@ -74,6 +74,20 @@ export class CurrentTable implements Standing {
     if (databaseNumber(info) === undefined) return [info];
     const { tables } = this.host.topology().topology;
     return tables.filter((table) => databaseNumber(table) !== undefined && this.mayUse(table));
+  }
+
+  /**
+   * Copying tools select every database that INFO lists. So a connection in a named table sees only that table, under its id. Other
+   * connections see the databases that they may use, including a named table that is older than databases and has the id of one.
+   */
+  listedNumber(table: TableInfo): number | undefined {
+    const { info } = this;
+    const number = databaseNumber(table) ?? table.tableId;
+    if (this.host.topology().table(String(number))?.tableId !== table.tableId) return undefined;
+    if (info !== undefined && databaseNumber(info) === undefined)
+      return table.tableId === info.tableId ? number : undefined;
+    const isDatabase = databaseNumber(table) !== undefined || number < DATABASES_MAX;
+    return isDatabase && this.mayUse(table) ? number : undefined;
   }
 
   /** Number of the database that the connection is in; undefined in a table that has a name. */

@@ -27,7 +27,10 @@ export interface ClientFacts {
     mayHear(heard: readonly Heard[]): boolean;
   };
   /** `queued`: number of commands in the open transaction; undefined outside MULTI. */
-  readonly transaction: { readonly queued: number | undefined };
+  readonly transaction: {
+    readonly queued: number | undefined;
+    readonly watched: readonly { readonly groupId: number; readonly keys: readonly Buffer[] }[];
+  };
   readonly blocked: {
     readonly isWaiting: boolean;
     readonly keys: { readonly names: readonly string[]; readonly orGone: boolean };
@@ -61,6 +64,7 @@ export function clientLine(client: ClientFacts, nowMs: number, asking: Args = []
     ['psub', pattern],
     ['ssub', shard],
     ['multi', transaction.queued ?? -1],
+    ['watch', watchedKeys(client).length],
     ['qbuf', received],
     ['qbuf-free', 0],
     ['argv-mem', 0],
@@ -80,6 +84,14 @@ export function clientLine(client: ClientFacts, nowMs: number, asking: Args = []
     ['lib-ver', client.libVersion],
   ];
   return fields.map(([field, value]) => `${field}=${value}`).join(' ');
+}
+
+/** The distinct keys that the client watches, each prefixed with its slot's group. */
+export function watchedKeys({ transaction }: ClientFacts): readonly string[] {
+  const names = transaction.watched.flatMap(({ groupId, keys }) =>
+    keys.map((key) => `${groupId} ${key.toString('latin1')}`),
+  );
+  return [...new Set(names)];
 }
 
 /** Bytes of a request as clients write it; 0: there is none. */

@@ -2,6 +2,7 @@
  * The sections of INFO.
  */
 import { redisVersion } from '../../commands/server/connection.js';
+import { MODULES } from '../../commands/server/module.js';
 import { packageVersion } from '../../rpc/package-root.js';
 import type { Clients } from '../clients/clients.js';
 import { clusterNodeName } from '../clients/cluster-view.js';
@@ -10,7 +11,7 @@ import type { CommandStats } from '../measures/command-stats.js';
 import type { LiveSettings } from '../measures/live-settings.js';
 import type { ProcessFigures } from '../measures/process-figures.js';
 import type { Node } from '../node.js';
-import type { Keyspace } from './keyspace.js';
+import type { InfoClient, Keyspace } from './keyspace.js';
 import { memorySection, poolBytes } from './memory-section.js';
 import type { StatsSection } from './stats-section.js';
 
@@ -29,18 +30,21 @@ export interface InfoParts {
 /** The sections in Redis' order. */
 export async function infoSections(
   parts: InfoParts,
-  port: Port,
+  client: InfoClient,
 ): Promise<readonly (readonly [title: string, Section])[]> {
-  const sections = await ownSections(parts, port);
+  const sections = await ownSections(parts, client);
   return sections.map(([title, fields]) => [title, [...fields, ...zerosOf(title)]] as const);
 }
 
 async function ownSections(
   { node, figures, settings, clients, commandStats, keyspace, stats }: InfoParts,
-  port: Port,
+  client: InfoClient,
 ): Promise<readonly (readonly [title: string, Section])[]> {
   const ofNode = (title: string, section: (node: Node) => Section): (readonly [string, Section])[] =>
     node === undefined ? [] : [[title, section(node)]];
+  const { port } = client;
+  const { databases, tables } =
+    node === undefined ? { databases: [], tables: [] } : await keyspace.sections(node, client);
   const blocked = commandStats.waiting + clients.waiting;
   return [
     ['Server', serverSection(node, figures, port)],
@@ -52,7 +56,7 @@ async function ownSections(
     ['Replication', replicationSection(node)],
     ...ofNode('Async', asyncSection),
     ['CPU', cpuSection(figures)],
-    ['Modules', []],
+    ['Modules', modulesSection()],
     ['Commandstats', commandStats.commandSection()],
     ['Errorstats', commandStats.errorSection()],
     [
@@ -60,7 +64,8 @@ async function ownSections(
       settings.latencyTracking ? commandStats.latencySection(settings.latencyPercentiles) : [],
     ],
     ['Cluster', [['cluster_enabled', port === 'cluster' ? '1' : '0']]],
-    ['Keyspace', node === undefined ? [] : await keyspace.section(node, port)],
+    ['Tables', tables],
+    ['Keyspace', databases],
   ];
 }
 
@@ -83,6 +88,13 @@ function serverSection(node: Node | undefined, figures: ProcessFigures, port: Po
     ['io_threads_active', '0'],
     ...(node === undefined ? [] : identityOf(node)),
   ];
+}
+
+function modulesSection(): Section {
+  return MODULES.map(({ name, version }) => [
+    'module',
+    `name=${name},ver=${version},api=1,filters=0,usedby=[],using=[],options=[]`,
+  ]);
 }
 
 function identityOf(node: Node): Section {
@@ -115,7 +127,7 @@ function clientsSection(
   maxClients: number,
   figures: ProcessFigures,
   blocked: number,
-  { largestBuffers, keysWaitedFor }: Clients,
+  { largestBuffers, keysWaitedFor, subscribers, watching }: Clients,
 ): Section {
   return [
     ['connected_clients', String(figures.connections())],
@@ -125,6 +137,9 @@ function clientsSection(
     ['client_recent_max_output_buffer', String(largestBuffers.output)],
     ['blocked_clients', String(blocked)],
     ['tracking_clients', String(node?.channels.copies.count ?? 0)],
+    ['pubsub_clients', String(subscribers)],
+    ['watching_clients', String(watching.clients)],
+    ['total_watched_keys', String(watching.keys)],
     ['total_blocking_keys', String(keysWaitedFor.all)],
     ['total_blocking_keys_on_nokey', String(keysWaitedFor.orGone)],
   ];

@@ -10,6 +10,7 @@
 
 import { databaseNumber } from '../../cluster/databases.js';
 import { userTables } from '../../cluster/manager-table.js';
+import type { Session } from '../../commands/server/session.js';
 import { pause } from '../../env.js';
 import type { Reply } from '../../resp/reply.js';
 import { type ExpirySample, sampleExpiries } from '../../slot/state/expiry-sample.js';
@@ -29,28 +30,35 @@ interface Size extends ExpirySample {
   readonly keys: number;
 }
 
+type Line = readonly [field: string, value: string];
+
+export type InfoClient = Pick<Session, 'port' | 'current'>;
+
 export class Keyspace {
   /** Keys of slots without a replica here, by group. */
   private readonly elsewhere = new Map<number, number>();
   private askedAtMs = Number.NEGATIVE_INFINITY;
 
-  /** A line for each database; a table that is no numbered database is listed under its id, and empty tables aren't shown. */
-  async section(node: Node, port: Port): Promise<readonly (readonly [string, string])[]> {
+  /**
+   * The lines of two sections, without empty tables. `databases` has what the client can select by a number, as copying tools do with each
+   * line. `tables` has the named tables.
+   */
+  async sections(node: Node, { port, current }: InfoClient): Promise<{ databases: Line[]; tables: Line[] }> {
     if (port === 'plain') await this.askElsewhere(node);
     const each = Math.max(SAMPLED_MIN, Math.floor(SAMPLED_MAX / Math.max(1, [...node.replicas.all].length)));
-    const shown: [string, string][] = [];
+    const databases: Line[] = [];
+    const tables: Line[] = [];
     for (const table of userTables(node.topology().topology.tables)) {
       const size = table.groups
         .map(({ groupId }) => this.sizeOf(node, groupId, port, each))
         .reduce(add, EMPTY);
       if (size.keys === 0) continue;
-      const ttl = size.expiring === 0 ? 0 : Math.round(size.ttlMs / size.expiring);
-      shown.push([
-        `db${databaseNumber(table) ?? table.tableId}`,
-        `keys=${size.keys},expires=${Math.round(size.expiring)},avg_ttl=${ttl}`,
-      ]);
+      const number = current.listedNumber(table);
+      if (number !== undefined) databases.push([`db${number}`, sizeText(size)]);
+      if (databaseNumber(table) === undefined && (current.isOperator || current.mayGrant(table.name)))
+        tables.push([`table_${table.name}`, `id=${table.tableId},${sizeText(size)}`]);
     }
-    return shown;
+    return { databases, tables };
   }
 
   private sizeOf(node: Node, groupId: number, port: Port, sampled: number): Size {
@@ -90,12 +98,18 @@ export class Keyspace {
   }
 }
 
-const EMPTY: Size = { keys: 0, expiring: 0, ttlMs: 0 };
+const EMPTY: Size = { keys: 0, expiring: 0, ttlMs: 0, withExpiringFields: 0 };
+
+function sizeText({ keys, expiring, ttlMs, withExpiringFields }: Size): string {
+  const ttl = expiring === 0 ? 0 : Math.round(ttlMs / expiring);
+  return `keys=${keys},expires=${Math.round(expiring)},avg_ttl=${ttl},subexpiry=${Math.round(withExpiringFields)}`;
+}
 
 function add(one: Size, other: Size): Size {
   return {
     keys: one.keys + other.keys,
     expiring: one.expiring + other.expiring,
     ttlMs: one.ttlMs + other.ttlMs,
+    withExpiringFields: one.withExpiringFields + other.withExpiringFields,
   };
 }

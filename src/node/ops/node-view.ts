@@ -86,8 +86,8 @@ export function nodeView(
       stats.reset(node()?.replicas.figures);
       slotCosts.reset();
     },
-    info: (port) =>
-      infoSections({ node: node(), figures, settings, clients, commandStats, keyspace, stats }, port),
+    info: (client) =>
+      infoSections({ node: node(), figures, settings, clients, commandStats, keyspace, stats }, client),
   };
 }
 
