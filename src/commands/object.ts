@@ -6,11 +6,12 @@
  * times nor frequencies are counted.
  */
 import { bulk, error, integer, NULL, type Reply } from '../resp/reply.js';
-import type { Pair, StringRecord, View } from '../slot/model/txn.js';
+import type { Pair, ReadContext, StringRecord, View } from '../slot/model/txn.js';
 import { integerArgument, isWord, parseInteger } from './arguments.js';
 import { type Args, CommandError, type LocalRow, type ReadRow } from './command.js';
 import { SYNTAX_ERROR, syntaxError } from './errors.js';
 import { keyAt, keys } from './key-specs.js';
+import { followsRedis74 } from './levels.js';
 import { moduleTypes } from './module-types.js';
 import { nodeMemoryRows } from './server/memory-node.js';
 import { helpReply } from './text.js';
@@ -25,7 +26,7 @@ const INTSET_ENTRIES_MAX = 512;
 
 const KEY = keys(keyAt(2, 'RO'));
 
-function encodingOf(view: View, key: Buffer): string | undefined {
+function encodingOf(view: View, key: Buffer, ctx: ReadContext): string | undefined {
   const record = view.get(key);
   switch (record?.kind) {
     case undefined:
@@ -39,8 +40,11 @@ function encodingOf(view: View, key: Buffer): string | undefined {
       if (members.count <= INTSET_ENTRIES_MAX && every(members.all(), isInteger)) return 'intset';
       return isCompact(members, ENTRIES_MAX.set) ? 'listpack' : 'hashtable';
     }
-    case 'hash':
-      return isCompact(view.fields(key), ENTRIES_MAX.hash) ? 'listpack' : 'hashtable';
+    case 'hash': {
+      const fields = view.fields(key);
+      if (!isCompact(fields, ENTRIES_MAX.hash)) return 'hashtable';
+      return followsRedis74(ctx) && fields.nextDeathMs !== undefined ? 'listpackex' : 'listpack';
+    }
     case 'zset':
       return isCompact(view.sorted(key).members, ENTRIES_MAX.zset) ? 'listpack' : 'skiplist';
     case 'stream':
@@ -87,7 +91,11 @@ function every(pairs: Iterable<Pair>, holds: (pair: Pair) => boolean): boolean {
   return true;
 }
 
-function objectRow(name: string, summary: string, read: (view: View, key: Buffer) => Reply): ReadRow {
+function objectRow(
+  name: string,
+  summary: string,
+  read: (view: View, key: Buffer, ctx: ReadContext) => Reply,
+): ReadRow {
   return {
     name: `object|${name}`,
     summary,
@@ -98,7 +106,7 @@ function objectRow(name: string, summary: string, read: (view: View, key: Buffer
     arity: 3,
     ...traits('keyspace', ['readonly']),
     keys: KEY,
-    read: (view, args) => (view.get(args[2]!) === undefined ? NULL : read(view, args[2]!)),
+    read: (view, args, ctx) => (view.get(args[2]!) === undefined ? NULL : read(view, args[2]!, ctx)),
   };
 }
 
@@ -136,8 +144,8 @@ const object = {
   arity: -2,
   ...traits([], []),
   subcommands: [
-    objectRow('encoding', 'Returns the encoding that Redis would choose for a value.', (view, key) =>
-      bulk(encodingOf(view, key)!),
+    objectRow('encoding', 'Returns the encoding that Redis would choose for a value.', (view, key, ctx) =>
+      bulk(encodingOf(view, key, ctx)!),
     ),
     objectRow('freq', 'Refused: access frequencies are not tracked.', () => NO_FREQUENCY),
     objectHelp,

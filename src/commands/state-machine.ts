@@ -27,7 +27,7 @@ import {
 import { scriptsAs } from './acl/as-user.js';
 import { type Args, CommandError } from './command.js';
 import { FOREIGN_KEYS, INTERNAL_ERROR, quoted } from './errors.js';
-import { tellEvents } from './key-events.js';
+import { followEvents } from './key-events.js';
 import type { ScriptEngine } from './scripts/script-engine.js';
 import { applyStep, readStep } from './steps.js';
 import { catalogue, findRow, gate, isRead, isWrite, type Request, refusal } from './table.js';
@@ -79,12 +79,12 @@ const waiting = {
   isNothing: ({ kind }: Reply) => kind === 'null',
 };
 
-/** `scripts` is handed in, because scripts in their turn run commands. */
+/** `engineFor` is injected, because scripts in turn run commands. It chooses the engine by the feature level of the run. */
 export function makeStateMachine(
-  scripts: ScriptEngine,
+  engineFor: (ctx: ReadContext) => ScriptEngine,
 ): CommandStateMachine & { readonly waiting: typeof waiting } {
-  const scriptsFor = ({ user }: ReadContext): ScriptEngine =>
-    user === undefined ? scripts : scriptsAs(user, scripts, catalogue);
+  const scriptsFor = (ctx: ReadContext): ScriptEngine =>
+    ctx.user === undefined ? engineFor(ctx) : scriptsAs(ctx.user, engineFor(ctx), catalogue);
   return {
     read: (view, argv, ctx) => read(view, argv, ctx, scriptsFor(ctx)),
     apply: (txn, argv, ctx) => apply(txn, argv, ctx, scriptsFor(ctx)),
@@ -130,9 +130,9 @@ function apply(txn: Txn, argv: Args, ctx: WriteContext, scripts: ScriptEngine): 
   if (refused !== undefined) return { reply: refused, failed: true };
   try {
     // undefined: no client follows keys. A script's own commands publish their events themselves.
-    const changes = row.group === 'scripting' ? undefined : txn.followChanges();
+    const publishEvents = row.group === 'scripting' ? undefined : followEvents(row, txn, argv, ctx.nowMs);
     const reply = isWrite(row) ? row.write(txn, argv, ctx, scripts) : row.read(txn, argv, ctx, scripts);
-    if (changes !== undefined) tellEvents(row, txn, argv, ctx.nowMs, changes());
+    publishEvents?.(reply);
     return { reply, failed: false };
   } catch (thrown) {
     return { reply: failure(thrown), failed: true };

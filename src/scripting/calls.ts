@@ -11,7 +11,7 @@ import { InvariantError } from '../assert.js';
 import { SCRIPT_LEVEL_CHECK_LEVEL } from '../cluster/features.js';
 import { type Args, CommandError } from '../commands/command.js';
 import { SYNTAX_ERROR } from '../commands/errors.js';
-import { tellEvents } from '../commands/key-events.js';
+import { followEvents } from '../commands/key-events.js';
 import { requiredLevel } from '../commands/levels.js';
 import type { ScriptEngine, ScriptPlace } from '../commands/scripts/script-engine.js';
 import { findRow, gate, isRead, isWrite, mayReplicate, type Request, refusal } from '../commands/table.js';
@@ -71,7 +71,7 @@ export class CommandCalls implements Surroundings {
     if (denied !== undefined) return denied;
     const isChange = mayReplicate(row);
     if (this.isReadOnly && isChange) return READ_ONLY;
-    const refused = refusal(request) ?? refusedInScripts(row, asked);
+    const refused = refusal(request) ?? refusedInScripts(row, asked, this.context);
     if (refused !== undefined) return refused;
     if ('level' in row && this.isTooNew(requiredLevel(row, asked))) return error(SYNTAX_ERROR);
     const ended = scriptCalls.seenBy?.called(row, asked);
@@ -96,16 +96,16 @@ export class CommandCalls implements Surroundings {
     const argv = argumentsInScripts(row.name, asked, place.view);
     if (isRead(row))
       return this.answered(request.keys, () => row.read(place.view, argv, place.context, engine));
-    if (!isWrite(row)) return answerAlike(row.name, argv, this.context.nowMs) ?? NOT_ALLOWED;
+    if (!isWrite(row)) return answerAlike(row.name, argv, this.context) ?? NOT_ALLOWED;
     if (place.kind === 'read') return READ_ONLY;
     const back = place.view.savepoint();
     const { view, context } = place;
     return this.answered(
       request.keys,
       () => {
-        const changes = view.followChanges();
+        const publishEvents = followEvents(row, view, argv, context.nowMs);
         const reply = row.write(view, argv, context, engine);
-        if (changes !== undefined) tellEvents(row, view, argv, context.nowMs, changes());
+        publishEvents?.(reply);
         return reply;
       },
       back,

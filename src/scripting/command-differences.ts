@@ -2,13 +2,15 @@
 import { isWord } from '../commands/arguments.js';
 import type { Args, CommandRow } from '../commands/command.js';
 import { ONE_DATABASE } from '../commands/databases.js';
+import { followsRedis74 } from '../commands/levels.js';
 import { array, bulk, error, integer, type Reply, simple } from '../resp/reply.js';
-import type { View } from '../slot/model/txn.js';
+import type { ReadContext, View } from '../slot/model/txn.js';
 
 const STAR = 42;
 
 /** Answers commands that concern the node, as far as all replicas give the same answer. */
-export function answerAlike(name: string, argv: Args, nowMs: number): Reply | undefined {
+export function answerAlike(name: string, argv: Args, context: ReadContext): Reply | undefined {
+  const { nowMs } = context;
   switch (name) {
     case 'time':
       return array([bulk(String(Math.floor(nowMs / 1000))), bulk(String((nowMs % 1000) * 1000))]);
@@ -19,15 +21,21 @@ export function answerAlike(name: string, argv: Args, nowMs: number): Reply | un
     // A script's writes are not on any disk before it ends.
     case 'wait':
       return integer(0);
+    case 'waitaof':
+      return followsRedis74(context) ? array([integer(0), integer(0)]) : undefined;
     default:
       return undefined;
   }
 }
 
-/** Refuses what a script cannot do: wait, and reach beyond its database. */
-export function refusedInScripts({ name, otherDatabase }: CommandRow, argv: Args): Reply | undefined {
+/** Rejects commands that reach beyond the script's database. A blocking command returns at once, but Redis 7.2 rejects XREAD BLOCK. */
+export function refusedInScripts(
+  { name, otherDatabase }: CommandRow,
+  argv: Args,
+  context: ReadContext,
+): Reply | undefined {
   if (otherDatabase?.at(argv) !== undefined) return error(ONE_DATABASE);
-  if (name !== 'xread' && name !== 'xreadgroup') return undefined;
+  if ((name !== 'xread' && name !== 'xreadgroup') || followsRedis74(context)) return undefined;
   const streams = argv.findIndex((word) => isWord(word, 'streams'));
   if (!argv.slice(1, streams).some((word) => isWord(word, 'block'))) return undefined;
   return error(`ERR ${name} command is not allowed with BLOCK option from scripts`);

@@ -15,10 +15,12 @@ import { Scripts } from './scripts.js';
 import { sha1Hex } from './sha1.js';
 
 export class LuaEngine implements ScriptEngine {
+  readonly version: string;
   private readonly scripts: Scripts;
   private readonly libraries: Libraries;
 
   constructor(runner: Runner) {
+    this.version = runner.dialect.version;
     this.scripts = new Scripts(runner);
     this.libraries = new Libraries(runner);
   }

@@ -32,6 +32,16 @@ function ${ERROR_HANDLER}(thrown)
   return thrown
 end`;
 
+/** What differs between the versions of Redis that scripts may see. */
+export interface Dialect {
+  readonly version: string;
+  /** Whether `os.clock` exists. */
+  readonly hasClock: boolean;
+}
+
+/** The speed of an ordinary machine. */
+const STEPS_PER_SECOND = 400_000_000;
+
 export class Environment {
   readonly registration: Registration;
   /** All functions of the host that Lua may call: the VM is made with them. */
@@ -43,7 +53,7 @@ export class Environment {
 
   constructor(
     private readonly host: Host,
-    private readonly version: string,
+    private readonly dialect: Dialect,
   ) {
     this.json = new Json(host, (state, settings) => this.pushJson(state, settings));
     this.random = new MathRandom(host);
@@ -56,6 +66,7 @@ export class Environment {
       math: this.random.functions,
       string: { format: (state) => format(host, state) },
       [BASE]: { pcall: (state) => protectedCall(host, state) },
+      ...(dialect.hasClock && { os: { clock: (state) => pushClock(host, state) } }),
     };
     for (const library of [...Object.values(this.libraries), this.json.functions])
       this.number(Object.values(library));
@@ -205,9 +216,9 @@ export class Environment {
       vm.lua.lua_pushnumber(state, value);
       vm.setField(state, -2, name);
     }
-    vm.pushText(state, this.version);
+    vm.pushText(state, this.dialect.version);
     vm.setField(state, -2, 'REDIS_VERSION');
-    const [major, minor, patch] = this.version.split('.').map(Number) as [number, number, number];
+    const [major, minor, patch] = this.dialect.version.split('.').map(Number) as [number, number, number];
     vm.lua.lua_pushnumber(state, major * 65536 + minor * 256 + patch);
     vm.setField(state, -2, 'REDIS_VERSION_NUM');
   }
@@ -243,6 +254,12 @@ function runText(vm: LuaVm, text: string): void {
   const { lua, main } = vm;
   const isBroken = vm.load(main, text, '@err_handler_def') !== 0 || lua.lua_pcall(main, 0, 0, 0) !== 0;
   invariant(!isBroken, 'the environment of scripts is broken', { why: isBroken && vm.text(main, -1) });
+}
+
+/** `os.clock`: the CPU time of this run in seconds. It is derived from the steps taken, so that every replica gets the same value. */
+function pushClock({ vm }: Host, state: LuaState): number {
+  vm.lua.lua_pushnumber(state, vm.stepsTaken / STEPS_PER_SECOND);
+  return 1;
 }
 
 /** Redis' pcall: for a command's error, which is a table, it returns the error's line. */

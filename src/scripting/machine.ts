@@ -5,6 +5,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { followsRedis74 } from '../commands/levels.js';
 import { redisVersion } from '../commands/server/connection.js';
 import { makeStateMachine } from '../commands/state-machine.js';
 import { LuaEngine } from './engine.js';
@@ -15,9 +16,14 @@ const BUILD = 'wasmoon-lua5.1/dist/liblua5.1.wasm';
 
 const readBuild = (): Uint8Array => readFileSync(createRequire(import.meta.url).resolve(BUILD));
 
-const runner = new Runner(readBuild, redisVersion);
+const runner = new Runner(readBuild, { version: redisVersion, hasClock: true });
+/** Runs the log entries below `REDIS_74_LEVEL`. Older replicas apply them too, so its memory must match theirs byte for byte. */
+const legacyRunner = new Runner(readBuild, { version: '7.2.6', hasClock: false });
 
-export const stateMachine = makeStateMachine(new LuaEngine(runner));
+const engine = new LuaEngine(runner);
+const legacyEngine = new LuaEngine(legacyRunner);
 
-/** Memory that the VM takes. */
-export const scriptMemoryBytes = (): number => runner.memoryBytes;
+export const stateMachine = makeStateMachine((ctx) => (followsRedis74(ctx) ? engine : legacyEngine));
+
+/** Memory that the VMs take. Each is created when it first runs a script. */
+export const scriptMemoryBytes = (): number => runner.memoryBytes + legacyRunner.memoryBytes;

@@ -2,6 +2,7 @@
 import { invariant } from '../assert.js';
 import { CommandError } from '../commands/command.js';
 import { error, type Reply } from '../resp/reply.js';
+import type { Dialect } from './environment.js';
 import { asLine, takeReply } from './replies.js';
 import { isLimit, Sandbox } from './sandbox.js';
 import { sha1Hex } from './sha1.js';
@@ -23,7 +24,7 @@ export class Runner {
   /** `readBuild` reads the VM's file. It is called when the first script comes. */
   constructor(
     private readonly readBuild: () => Uint8Array,
-    private readonly version: string,
+    readonly dialect: Dialect,
   ) {}
 
   /** Memory of the VM; 0 until the first script has come. */
@@ -48,7 +49,7 @@ export class Runner {
       const build = this.readBuild();
       const isOurs = sha1Hex(Buffer.from(build)) === BUILD_DIGEST;
       invariant(isOurs, 'the installed wasmoon-lua5.1 is not the release that Talus was made with');
-      return new Sandbox(new Module(adaptedBuild(build)), this.version);
+      return new Sandbox(new Module(adaptedBuild(build)), this.dialect);
     });
     return this.made;
   }

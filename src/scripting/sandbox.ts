@@ -4,7 +4,7 @@
  * A script finds the same on every replica, whatever ran before it: globals, addresses, the order of `pairs`, memory. So
  * nothing has to be protected from the next script, and read-only tables are there only because Redis has them.
  */
-import { Environment } from './environment.js';
+import { type Dialect, Environment } from './environment.js';
 import type { Host, Surroundings } from './host.js';
 import { LuaVm, orStop, ScriptLimit } from './vm/lua-vm.js';
 import { type MemoryImage, setBack, takeChanges, takeImage } from './vm/memory-image.js';
@@ -23,11 +23,11 @@ export class Sandbox {
 
   constructor(
     private readonly module: WasmModule,
-    version: string,
+    dialect: Dialect,
   ) {
     // The environment's functions need the VM, which is made with them.
     this.host = { surroundings: undefined, protocol: 2 } as unknown as Host;
-    this.environment = new Environment(this.host, version);
+    this.environment = new Environment(this.host, dialect);
     this.host.vm = this.newVm();
     this.environment.build();
     this.collectGarbage();

@@ -24,6 +24,7 @@ export function scriptsAs(user: ScriptUser, scripts: ScriptEngine, catalogue: Ca
     return denial && error(`ERR ACL failure in script: ${denial.text.slice(denial.text.indexOf(' ') + 1)}`);
   };
   return {
+    version: scripts.version,
     check: (text) => scripts.check(text),
     digest: (text) => scripts.digest(text),
     library: (code) => scripts.library(code),

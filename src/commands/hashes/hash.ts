@@ -6,11 +6,12 @@
 import { entriesOf, listOf } from '../../resp/packer.js';
 import { array, bulk, integer, NULL, OK, type Reply } from '../../resp/reply.js';
 import type { EditableFields, Fields, Pair, Txn, View } from '../../slot/model/txn.js';
-import { integerArgument, parseInteger } from '../arguments.js';
+import { integerArgument, isWord, parseInteger } from '../arguments.js';
 import { isThere, pickOptions, picksReply, WALKED_NOTHING, walk } from '../collection.js';
 import { type Args, CommandError, type ReadRow, type WriteRow } from '../command.js';
 import { wrongArity } from '../errors.js';
 import { CHANGE_KEY, DELETE_KEY, INSERT_KEY, READ_KEY, SEEN_KEY, UPDATE_KEY } from '../key-specs.js';
+import { followsRedis74 } from '../levels.js';
 import { addFloats, addIntegers, floatArgument } from '../number.js';
 import { scanCursor } from '../scan.js';
 import { traits } from '../traits.js';
@@ -287,13 +288,25 @@ const hscan = {
   arity: -3,
   ...READ,
   validate: (args: Args) => void scanCursor(args[2]!),
-  read(view, args) {
+  read(view, args, ctx) {
     const hash = hashAt(view, args[1]!);
-    return hash === undefined
-      ? WALKED_NOTHING
-      : walk(args, hash, ({ key, value }) => [bulk(key), bulk(value)]);
+    if (hash === undefined) return WALKED_NOTHING;
+    const rest = followsRedis74(ctx) ? withoutNoValues(args) : args;
+    const withValues = rest.length === args.length;
+    return walk(rest, hash, ({ key, value }) => (withValues ? [bulk(key), bulk(value)] : [bulk(key)]));
   },
 } as const satisfies ReadRow;
+
+/** Removes the option NOVALUES. All other options of HSCAN take a value, which may be that word. */
+function withoutNoValues(args: Args): Args {
+  const rest = args.slice(0, 3);
+  for (let at = 3; at < args.length; at++) {
+    if (isWord(args[at]!, 'novalues')) continue;
+    rest.push(args[at]!);
+    if (++at < args.length) rest.push(args[at]!);
+  }
+  return rest;
+}
 
 export const hashRows = [
   hset,

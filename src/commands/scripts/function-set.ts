@@ -22,18 +22,20 @@ export interface KnownLibrary extends FunctionLibrary {
   readonly code: Buffer;
 }
 
-/** Parsed libraries by their record, which stays the same object until it changes. */
-const known = new WeakMap<Buffer, readonly KnownLibrary[]>();
+/** Parsed libraries by their record, which stays the same object until it changes. What a library registers may depend on the version. */
+const known = new WeakMap<
+  Buffer,
+  { readonly version: string; readonly libraries: readonly KnownLibrary[] }
+>();
 const NONE: readonly KnownLibrary[] = [];
 
 export function librariesOf(view: View, engine: ScriptEngine): readonly KnownLibrary[] {
   const record = view.internal(RECORD);
   if (record === undefined) return NONE;
-  let libraries = known.get(record);
-  if (libraries === undefined) {
-    libraries = readLibraries(record).map((code) => withCode(code, engine));
-    known.set(record, libraries);
-  }
+  const cached = known.get(record);
+  if (cached?.version === engine.version) return cached.libraries;
+  const libraries = readLibraries(record).map((code) => withCode(code, engine));
+  known.set(record, { version: engine.version, libraries });
   return libraries;
 }
 

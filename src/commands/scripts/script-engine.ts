@@ -43,6 +43,8 @@ export interface FunctionLibrary {
 }
 
 export interface ScriptEngine {
+  /** The version of Redis that scripts see. */
+  readonly version: string;
   /**
    * A script's own errors are its reply, and what it wrote before stands, as in Redis. Throws CommandError where nothing may stand: it
    * doesn't compile, or has used up its budget.

@@ -71,6 +71,7 @@ function testOf(session: Session, option: Buffer, value: Buffer): (client: Clien
     return ({ id }) => id === wanted;
   }
   if (isWord(option, 'maxage')) {
+    integerArgument(value, 'ERR maxage is not an integer or out of range');
     const least = positive(value, 'maxage');
     return ({ ageSeconds }) => ageSeconds >= least;
   }

@@ -10,10 +10,11 @@ import { type Args, CommandError, type LocalRow } from '../command.js';
 import { quoted, SYNTAX_ERROR, wrongArity } from '../errors.js';
 import { CONNECTION_FLAGS, traits } from '../traits.js';
 import { clientName } from './client.js';
+import { moduleList } from './module.js';
 import type { Session } from './session.js';
 
 /** The version of Redis whose behaviour the commands follow. Clients choose features by it. */
-export const redisVersion = '7.2.6';
+export const redisVersion = '7.4.1';
 
 const UNAUTHENTICATED = [...CONNECTION_FLAGS, 'fast', 'no_auth', 'allow_busy'] as const;
 const FAST = ['loading', 'stale', 'fast'] as const;
@@ -84,7 +85,7 @@ function helloReply(session: Session): Reply {
     [bulk('id'), integer(session.id)],
     [bulk('mode'), bulk(session.port === 'cluster' ? 'cluster' : 'standalone')],
     [bulk('role'), bulk('master')],
-    [bulk('modules'), array([])],
+    [bulk('modules'), moduleList()],
   ]);
 }
 

@@ -9,7 +9,7 @@ import { isWord } from '../arguments.js';
 import { type Args, CommandError, type CommandRow, type LocalRow, type RowBase } from '../command.js';
 import { syntaxError } from '../errors.js';
 import { globMatches } from '../glob.js';
-import type { KeyPlace, KeySpec } from '../key-specs.js';
+import { type KeyPlace, type KeySpec, placesBySpecs } from '../key-specs.js';
 import type { Catalogue } from '../lookup.js';
 import { helpReply } from '../text.js';
 import { traits } from '../traits.js';
@@ -214,7 +214,11 @@ function placesIn(catalogue: Catalogue, argv: Args): readonly KeyPlace[] {
   if (row.arity >= 0 ? argv.length !== row.arity : argv.length < -row.arity) {
     throw new CommandError('ERR Invalid number of arguments specified for command');
   }
-  const places = row.keys.places(argv);
+  // An invalid count of keys invalidates the whole call, even if it has other keys.
+  const isMiscounted = row.keys.specs.some(
+    (spec) => spec.find.type === 'keynum' && placesBySpecs([spec], argv).length === 0,
+  );
+  const places = isMiscounted ? [] : row.keys.places(argv);
   if (places.length > 0 || row.flags.includes('no_mandatory_keys')) return places;
   throw new CommandError('ERR Invalid arguments specified for command');
 }

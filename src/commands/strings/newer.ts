@@ -88,9 +88,9 @@ const msetex = {
   arity: -4,
   ...traits('string', ['write', 'denyoom']),
   keys: keys(countedKeys(1, ['OW', 'update'], 2)),
-  validate: (args: Args) => void valuesOf(args),
+  validate: (args: Args) => void msetexArguments(args),
   write(txn, args, { nowMs }) {
-    const { pairs, options } = valuesOf(args);
+    const { pairs, options } = msetexArguments(args);
     const { condition, expiry } = options;
     txn.prefetch(pairs.map(([key]) => key));
     const fits = ([key]: readonly [Buffer, Buffer]): boolean =>
@@ -112,7 +112,7 @@ interface Values {
 }
 
 /** `numkeys key value ...`, then SET's options but those that concern one old value. */
-function valuesOf(args: Args): Values {
+export function msetexArguments(args: Args): Values {
   const count = Number(integerArgument(args[1]!, 'ERR invalid numkeys value'));
   if (count < 1) throw new CommandError('ERR invalid numkeys value');
   const end = 2 + count * 2;

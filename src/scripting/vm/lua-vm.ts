@@ -58,6 +58,8 @@ export class LuaVm {
   private readonly firstFunction: number;
   /** Steps that are not charged yet: changing a global costs more than most of what is charged. */
   private owed = 0;
+  /** The budget that `fill` set last. */
+  private budget = 0;
   /** The VM's whole memory. It is another object after it has grown. */
   memory!: Buffer;
   words!: Uint32Array;
@@ -91,7 +93,13 @@ export class LuaVm {
   /** Sets the number of steps that are left. */
   fill(steps: number): void {
     this.lua.fuel.value = steps;
+    this.budget = steps;
     this.owed = 0;
+  }
+
+  /** The number of steps since `fill`. */
+  get stepsTaken(): number {
+    return this.budget - this.lua.fuel.value + this.owed;
   }
 
   /** Charges work that is done outside of Lua, in steps of about a nanosecond or two. */
