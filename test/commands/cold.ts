@@ -1,4 +1,5 @@
 /** The whole state machine over a real slot's state, whose pages can be taken out of memory at any moment. */
+import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { seededRandom } from '../../src/random.js';
 import type { BodyLimits } from '../../src/slot/model/body.js';
 import { CHECKPOINT, Home } from '../slot/home.js';
@@ -30,7 +31,7 @@ export class Cold {
   async run(argv: Argv): Promise<string> {
     const groups = [{ kind: 'lone' as const, commands: [argv] }];
     const [[reply]] = (await this.home.append({
-      rules: 1,
+      rules: FEATURE_LEVEL,
       timeMs: NOW_MS,
       seedHigh: 1,
       seedLow: 1,

@@ -1,5 +1,5 @@
 /**
- * Where this project and the Redis at hand may differ, each with its reason. The rows follow Redis 7.2; Debian's is 7.0.15.
+ * Where this project and the Redis at hand may differ, each with its reason. The rows follow Redis 7.4; Debian's is 7.0.15.
  */
 
 import { bloomRows } from '../../src/commands/filters/bloom.js';
@@ -31,6 +31,10 @@ const LINES: readonly (readonly [beginning: string, reason: string])[] = [
   ['xsetid s 18', 'refused since Redis 7.2'],
   ['xadd s 8-* a 1', 'Redis 7.0 takes the last id of a millisecond for too large an entry'],
   ['client no-touch', NEWER],
+  ...['bitcount none 0', 'bitcount none x y', 'bitcount l 0', 'bitpos none 1 x'].map(
+    (line) => [line, 'Redis 7.4 checks the arguments before the key (corpus-redis-8.ts)'] as const,
+  ),
+  ['module list', "Debian's Redis has no modules (test/node/info.test.ts)"],
 ];
 
 /** Why the line's replies may differ; undefined where they may not. */

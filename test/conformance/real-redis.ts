@@ -38,8 +38,10 @@ export class RealRedis {
   }
 
   /** `more`: settings as on its command line. */
-  static async start(more: readonly string[] = []): Promise<RealRedis> {
-    const program = requireDebian('redis-server');
+  static async start(
+    more: readonly string[] = [],
+    program = requireDebian('redis-server'),
+  ): Promise<RealRedis> {
     const port = await freePort();
     const folder = mkdtempSync(join(tmpdir(), 'talus-conformance-'));
     const options = ['--port', String(port), '--bind', '127.0.0.1', '--save', '', '--dir', folder, ...more];

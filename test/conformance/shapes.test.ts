@@ -130,7 +130,8 @@ test('replies have the kinds of Redis, after each change of the protocol on one 
   const pair = await Pair.with(redis, session, 2);
   const differing: string[] = [];
   for (const line of LINES) {
-    const { theirs, ours } = await pair.both(words(line));
+    const { theirs, ours: whole } = await pair.both(words(line));
+    const ours = line.startsWith('hello') ? withoutModules(whole) : whole;
     if (kindsOf(ours) !== kindsOf(theirs))
       differing.push(`${line}: ${kindsOf(ours)}; Redis: ${kindsOf(theirs)}`);
   }
@@ -146,6 +147,14 @@ test('every command is compared with Redis', () => {
     [],
   );
 });
+
+/** Empties the list of modules in a reply of HELLO, because Debian's Redis has none (see test/node/info.test.ts). */
+function withoutModules(reply: Reply): Reply {
+  const emptied = (item: Reply): Reply => (item.kind === 'array' ? { ...item, items: [] } : item);
+  if (reply.kind === 'map')
+    return { ...reply, entries: reply.entries.map(([name, value]) => [name, emptied(value)]) };
+  return reply.kind === 'array' ? { ...reply, items: reply.items.map(emptied) } : reply;
+}
 
 /** What clients rely on: of elements that are alike in kind one is shown, however many there are. */
 function kindsOf(reply: Reply): string {

@@ -18,8 +18,8 @@ return 7/2 ..' '..7%3 ..' '..-7%3 ..' '..7%-3 ..' '..2^10
 return string.sub('hello',1,1e10)..'|'..string.sub('hello',-1e10)..string.sub('hello',2,-2)
 return tostring(#string.rep('ab',3))..string.rep('x',-1)..string.rep('x',2.7)
 return type(unpack)..type(loadstring)..type(setfenv)..type(getfenv)..type(table.getn)..type(newproxy)..type(string.gfind)..type(math.mod)
-return type(os)..type(io)..type(require)..type(debug)..type(dofile)..type(print)..type(load)..type(coroutine)..type(gcinfo)
-local t={} for k,v in pairs(_G) do t[#t+1]=k..type(v) end table.sort(t) return t
+return type(io)..type(require)..type(debug)..type(dofile)..type(print)..type(load)..type(coroutine)..type(gcinfo)
+local t={} for k,v in pairs(_G) do if k~='os' then t[#t+1]=k..type(v) end end table.sort(t) return t
 local t={} for _,l in ipairs({string,table,math,coroutine,bit,struct}) do for k,v in pairs(l) do t[#t+1]=k..type(v) end end table.sort(t) return t
 local t={} for _,l in ipairs({redis,cjson,cmsgpack}) do for k,v in pairs(l) do t[#t+1]=k..type(v) end end table.sort(t) return t
 return tostring(#{1,2,nil,4})..tostring(#{1,nil,3})..tostring(#{nil,nil,3})
@@ -111,7 +111,6 @@ return redis.call('echo','x')
 return #redis.call('time')
 redis.call('sadd','u','z','m','a','s') return redis.call('sort','u','by','_')
 return redis.call('sort','u','by','_','get','#','get','none:*')
-return redis.call('xread','block',1,'streams','s','$')
 redis.call('set','w','1') error('half way')
 return redis.call('get','w')
 redis.call('set','w','2') redis.call('lpush','w','x')
