@@ -34,7 +34,7 @@ const GROUPS: readonly (readonly [CommandRow['group'], string])[] = [
 
 const HEAD = `# Commands
 
-Behaviour, replies (RESP2 and RESP3) and error texts are those of Redis 7.2 unless this page says otherwise; \`test/conformance/\` compares them with a real Redis.
+Behaviour, replies (RESP2 and RESP3) and error texts are those of Redis 7.4 unless this page says otherwise; \`test/conformance/\` compares them with a real Redis.
 \`COMMAND DOCS\` tells what each command does, \`COMMAND INFO\` its arity, flags and keys.
 
 `;
@@ -68,12 +68,14 @@ const DIFFERENCES = `## What differs from Redis
 
 - **A string** holds at most 64 MiB, so \`SETBIT\`, \`GETBIT\` and \`BITFIELD\` take offsets up to 2^29.
 - **Expiry** reaches to 2^53 - 1 ms since the epoch; Redis goes to 2^63 - 1. A time in the past deletes the key at once, also in
-  \`SET ... EXAT\`.
+  \`SET ... EXAT\`. A hash field expires before 2^46 ms, as in Redis; \`DUMP\`, exports and imports cap a later time, which Valkey and
+  earlier versions of Talus accept.
 - **Order**: fields and members come in the order of their hashes, not of insertion. \`GEOSEARCH\` without \`ASC\` or \`DESC\` has an order of its
   own.
 - **SCAN** and its relatives have [cursors that survive failovers](consistency.md#scans). \`COUNT\` is capped at 10,000. A collection of up to
   128 elements comes in one step.
 - **Numbers**: a score of minus zero is stored as zero. \`INCRBYFLOAT\` gives the digits of Redis on x86-64 on every machine.
+- **Distances** that \`STOREDIST\` stores are the same on every machine. About 2 in 1,000 differ from those of Redis in the last digit.
 - **Random picks** with a negative count are at most 1,000,000 in one reply.
 - **SORT**: \`ALPHA\` compares bytes. On the cluster port the patterns of \`BY\` and \`GET\` need the sorted key's hash tag before their star
   (\`{user}:*->name\`).
@@ -88,9 +90,11 @@ const DIFFERENCES = `## What differs from Redis
 ### Newer commands and modules
 
 - **From Redis 8 and Valkey 9** come \`SET ... IFEQ|IFNE|IFDEQ|IFDNE\`, \`DELIFEQ\`, \`DELEX\`, \`DIGEST\`, \`MSETEX\`, \`INCREX\`, \`XDELEX\`, \`XACKDEL\`,
-  \`HOTKEYS\`, \`CLUSTER SLOT-STATS\`, and expiring fields of hashes (\`HEXPIRE\` and its relatives).
+  \`HOTKEYS\`, \`CLUSTER SLOT-STATS\`, \`HGETEX\`, \`HSETEX\` and \`HGETDEL\`. The bounds of \`INCREX\` must be finite.
 - **Search** (\`FT.*\`) and **time series** (\`TS.*\`) are missing. So redis-om saves, fetches, updates and deletes objects, but its \`search\`,
-  \`find\` and index migrations get \`unknown command\`. \`MODULE LIST\` is empty; \`COMMAND INFO\` shows that documents and filters are there.
+  \`find\` and index migrations get \`unknown command\`.
+- **Version and modules**: Talus reports Redis 7.4.1. \`MODULE LIST\`, \`HELLO\` and \`INFO modules\` list \`ReJSON\` and \`bf\`, whose commands are
+  built in. No module can be loaded.
 - **Filters and sketches** have the bits of Redis 8. A filter takes at most 2 GiB, a sketch or a top-k list 64 MiB, and a t-digest's
   compression is at most 16,384. \`DUMP\` gives filters of up to 128 MiB; \`SCANDUMP\` and \`LOADCHUNK\` copy any. Settings such as
   \`bf-error-rate\` are fixed at Redis' defaults. Reading a t-digest doesn't merge its buffer, so later estimates may differ in their last
@@ -105,7 +109,8 @@ const DIFFERENCES = `## What differs from Redis
 - **Channels** belong to [the whole cluster](consistency.md#messages), sharded ones too: no client is redirected, and one \`SSUBSCRIBE\` may
   name several hash slots. \`PUBLISH\` and \`PUBSUB\` count the clients of all nodes. In a script \`PUBLISH\` answers 0.
 - **Keyspace notifications**: \`CONFIG SET notify-keyspace-events\` on one node sets them for the whole cluster, until its last node stops.
-  There are no events for misses, or for what \`XADD\` trims. Events name a named table by its id.
+  Events are those of Redis 8, but there are none for misses. Filters and sketches, which have no events in Redis, send the command's
+  name. Events name a named table by its id.
 - **CLIENT TRACKING** works through any node; \`REDIRECT\` names a connection of the same node. A script counts as reading all its keys. Keys
   that one command or transaction reads over several hash slots are invalidated at once.
 
@@ -122,7 +127,9 @@ const DIFFERENCES = `## What differs from Redis
   refused. Owners of tables are not ACL users, except \`default\`. That user has the password of table \`default\`, and can be limited while
   another user may run \`ACL SETUSER\`. Valkey's rules \`db=0,1\` (also with names of tables), \`alldbs\` and \`resetdbs\` work. \`EXEC\` does nothing
   if a queued command has been forbidden since. A denied call in a script is the script's error, and not in \`ACL LOG\`.
-- **INFO**: \`Keyspace\` describes whole tables, or on the cluster port the slots that the node leads. \`expires\` and \`avg_ttl\` are estimates.
+- **INFO**: \`Keyspace\` lists the numbered databases that the connection may select. In a named table it lists only that table, under its
+  id. The section \`Tables\` lists the named tables. Both describe whole tables, or on the cluster port the slots that the node leads.
+  \`expires\`, \`avg_ttl\` and \`subexpiry\` are estimates.
   \`keyspace_hits\`, \`keyspace_misses\` and \`expired_keys\` count the slots that the node leads.
 - **HOTKEYS** also covers the slots that the node leads, so start it on each node. It counts bytes as in RESP2. Calls of scripts show in
   **MONITOR** and \`Commandstats\` of their slot's leader.
