@@ -199,6 +199,7 @@ function Disk({ free, all }: { readonly free: number; readonly all: number }) {
 export function NodeState({ node: { state, now } }: { readonly node: NodeRow }) {
   const waits = now?.waitsFor ?? '';
   if (state === 'down') return <span class="state bad">✕ down</span>;
+  if (state === 'disconnected') return <span class="state bad">✕ no session with PM</span>;
   if (state === 'draining') return <span class="state change">→ draining</span>;
   return waits === '' ? (
     <span class="state">✓ up</span>

@@ -93,6 +93,8 @@ export function stateText({ state }: CopyRow): string {
     leaving: 'gives its copy away',
     missing: 'is down',
     damaged: 'has a damaged copy',
+    unreachable: 'is unreachable from the leader',
+    lagging: 'lags behind the leader',
   }[state];
 }
 

@@ -15,13 +15,58 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} slots have had too few copies for ten minutes"
-          description: "Start the node that is down again, or give its copies to others: `talus node replace`."
+          description: "`talus status` says whether their replicas are down, unreachable or lagging. If a node is lost, run `talus node replace`."
       - alert: TalusNodeDown
-        expr: max((talus_pm_nodes - talus_pm_nodes_alive) and on(instance) talus_pm_leading == 1) > 0
+        expr: max((talus_pm_nodes - talus_pm_nodes_alive - (talus_pm_nodes_disconnected or 0 * talus_pm_nodes)) and on(instance) talus_pm_leading == 1) > 0
         for: 2m
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} nodes are down"
+      - alert: TalusNodeDisconnected
+        expr: max(talus_pm_nodes_disconnected and on(instance) talus_pm_leading == 1) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} nodes are running, but cannot reach the placement manager"
+          description: "`talus status` names them. Check the network path to the manager's port."
+      - alert: TalusNodeNotReady
+        expr: talus_ready == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} should get no clients; its /readyz gives the reason"
+      - alert: TalusPeersUnreachable
+        expr: talus_peers_unreachable > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach {{ $value }} other nodes"
+          description: "`talus status` names the nodes that are down and the addresses that cannot be reached."
+      - alert: TalusManagerPortUnreachable
+        expr: talus_manager_ports_unreachable > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot connect to the manager port of {{ $value }} other nodes"
+      - alert: TalusReplicationLag
+        expr: talus_replication_lag_seconds > 10
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "A follower of {{ $labels.instance }} is {{ $value | humanizeDuration }} behind"
+      - alert: TalusOperationStalled
+        expr: max(talus_pm_operations_stalled and on(instance) talus_pm_leading == 1) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} operations make no progress"
+          description: "`talus status` names them. The log of the slot's leader says what they wait for."
+      - alert: TalusTargetDown
+        expr: up{job="talus"} == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot be scraped, so its own alerts cannot fire"
       - alert: TalusNoPlacementManager
         expr: (sum(talus_pm_leading) or vector(0)) == 0
         for: 2m

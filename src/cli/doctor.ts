@@ -11,6 +11,7 @@ import { systemEnv } from '../system-env.js';
 import { addClientOptions, settledCluster, withAdmin } from './client.js';
 import { type Finding, findingsOf, wordFor } from './findings.js';
 import { probe } from './probe.js';
+import { isStateUnknown } from './status.js';
 
 /** Nodes that are asked at once. */
 const ASKED_MAX = 32;
@@ -45,7 +46,10 @@ function generalOf({ risks = [] }: AdminCluster): readonly Finding[] {
   return atRisk.length > 0 ? atRisk : [{ kind: 'ok', text: 'PM answers, and every slot has its copies' }];
 }
 
-async function examineNode(node: AdminNode, { nodes, tables }: AdminCluster): Promise<readonly Finding[]> {
+async function examineNode(known: AdminNode, cluster: AdminCluster): Promise<readonly Finding[]> {
+  const { nodes, tables } = cluster;
+  // Without reports from the leading manager, only the probes can tell whether a node is running.
+  const node = isStateUnknown(cluster) ? { ...known, alive: true } : known;
   const hasStuckSlots = tables.some(({ slotList }) => slotList.some((slot) => slot.isRecoverable));
   return findingsOf(node, await probe(node, systemEnv(silentLog)), hasStuckSlots, wordFor(node, nodes));
 }

@@ -11,7 +11,7 @@ export interface Finding {
 
 /** How a node looks from here. */
 export interface NodeProbe {
-  /** For the RESP port, the cluster port and the peer port: why it can't be reached; undefined when it can. */
+  /** For the RESP, cluster, peer and manager ports: why it can't be reached; undefined when it can. */
   readonly ports: Readonly<Record<string, string | undefined>>;
   /** The answer of its HTTP port; undefined when that can't be reached, as when it is bound to loopback. */
   readonly http:
@@ -42,7 +42,9 @@ export function findingsOf(
 ): readonly Finding[] {
   const who = `${node.name} (${node.nodeId})`;
   const findings: Finding[] = [];
-  if (!node.alive) {
+  if (node.disconnected) {
+    findings.push({ kind: 'bad', text: `${who} is running, but cannot reach PM: its log names the address` });
+  } else if (!node.alive) {
     const help = `talus node ${node.slots === 0 ? 'remove' : 'replace'} ${word}`;
     const ifLost = hasStuckSlots ? 'first recover its slots, as said above' : help;
     const text = `${who} is down, or does not reach PM: look at its log; if it is lost, ${ifLost}`;

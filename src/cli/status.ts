@@ -71,12 +71,13 @@ export function nodeJson(node: AdminNode): object {
     slots,
     draining,
     version,
+    ...(node.disconnected && { disconnected: true }),
     ...certificate,
   };
 }
 
-export function stateOf({ alive, draining }: AdminNode): string {
-  if (!alive) return 'down';
+export function stateOf({ alive, disconnected, draining }: AdminNode): string {
+  if (!alive) return disconnected ? 'disconnected' : 'down';
   return draining ? 'draining' : 'alive';
 }
 
@@ -115,7 +116,12 @@ export function plainName(wireName: string): string {
 
 function slotJson(slot: AdminSlot): object {
   const { groupId, leaderNodeId, term, lastIndex, commitIndex, appliedIndex } = slot;
-  const replicas = slot.replicas.map((replica) => ({ ...replica, role: plainName(replica.role) }));
+  const replicas = slot.replicas.map(({ unreachable, lagMs, ...replica }) => ({
+    ...replica,
+    role: plainName(replica.role),
+    ...(unreachable && { unreachable }),
+    ...(lagMs && { lagMs }),
+  }));
   const { wishedNodeIds, voterNodeIds, learnerNodeIds, joint, asWished, missingNodeIds = [] } = slot;
   const full = slot.full ? { full: slot.full } : {};
   const members = { wishedNodeIds, voterNodeIds, learnerNodeIds, joint, asWished, missingNodeIds, ...full };
@@ -128,11 +134,18 @@ function slotJson(slot: AdminSlot): object {
   };
 }
 
+/** Whether the answer came from a manager that is cut off from the leading one. It has no reports, so all nodes would seem to be down. */
+export function isStateUnknown({ risks = [] }: AdminCluster): boolean {
+  return risks.some(({ kind }) => kind === 'unreachable-pm');
+}
+
 /** Begins with what is at risk, as that matters most. */
 export function statusText(cluster: AdminCluster): string {
   const risks = (cluster.risks ?? []).map(({ text }) => `  ${text}`);
   const pm = cluster.pmVersion ? `  PM ${cluster.pmVersion}` : '';
   const head = `cluster ${cluster.clusterId}  epoch ${cluster.epoch}${pm}`;
+  const first = risks.length === 0 ? [] : [['AT RISK', ...risks].join('\n')];
+  if (isStateUnknown(cluster)) return [...first, head].join('\n\n');
   const hasTls = cluster.nodes.some(({ certificateEndsMs }) => certificateEndsMs);
   const nodes = textTable(
     [
@@ -162,7 +175,6 @@ export function statusText(cluster: AdminCluster): string {
       ...(hasTls ? [certificateEndOf(node)] : []),
     ]),
   );
-  const first = risks.length === 0 ? [] : [['AT RISK', ...risks].join('\n')];
   return [...first, head, nodes, ...cluster.tables.map(tableText)].join('\n\n');
 }
 
@@ -220,10 +232,15 @@ function damageLines(table: AdminTable): readonly string[] {
   );
 }
 
-/** Node 2's copy: `2` in step; `2(-17)` 17 entries behind the leader's commit; `2?` not reported; `2!` damaged; `+2` being added; `-2` being removed. */
+/**
+ * The replica on node 2: `2` is caught up, `2(-17)` is 17 entries behind the leader's commit, `2(-40s)` has been lagging for 40 seconds,
+ * `2(unreachable)` is cut off from the leader, `2?` has not reported, `2!` is damaged, `+2` is being added, and `-2` is being removed.
+ */
 function replicaText(replica: AdminReplica, slot: AdminSlot): string {
   const { nodeId } = replica;
   if (replica.damaged !== '') return `${nodeId}!`;
+  if (replica.unreachable) return `${nodeId}(unreachable)`;
+  if (replica.lagMs) return `${nodeId}(-${Math.floor(replica.lagMs / 1000)}s)`;
   if (replica.role === 'REPLICA_ROLE_UNSPECIFIED') return `${nodeId}?`;
   const behind = slot.commitIndex - replica.lastIndex;
   const comes = replica.role === 'REPLICA_ROLE_LEARNER';

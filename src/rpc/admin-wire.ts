@@ -30,6 +30,10 @@ export interface AdminNode {
   readonly version?: string;
   /** End of its certificate for gRPC, in milliseconds since 1970; 0: it has none, or has not reported yet. */
   readonly certificateEndsMs?: number;
+  /** The node has no session with PM, so `alive` is false, but other nodes reach it. */
+  readonly disconnected?: boolean;
+  /** Missing or 0 if the node does not carry the placement manager. */
+  readonly managerPort?: number;
 }
 
 export interface AdminReplica {
@@ -44,6 +48,10 @@ export interface AdminReplica {
   readonly bytes?: number;
   /** What is wrong with the copy; empty: nothing. */
   readonly damaged: string;
+  /** The replica's node is running, but it and the slot's leader cannot reach each other. */
+  readonly unreachable?: boolean;
+  /** Age of the oldest log entry that a lagging replica lacks; 0 if it keeps up. */
+  readonly lagMs?: number;
 }
 
 export interface AdminSlot {

@@ -131,6 +131,7 @@ export function decodeReport(report: WireReport): ReportNews {
     pid: report.pid,
     replicas: report.replicas.map(decodeReplica),
     goneGroupIds: report.goneGroupIds,
+    ...(report.health && { health: report.health }),
     ...(report.version && { version: report.version }),
     ...(report.certificateEndsMs && { certificateEndsMs: report.certificateEndsMs }),
     ...(report.damaged.length > 0 && { damaged: report.damaged.map(plainDamaged) }),

@@ -43,6 +43,7 @@ export function nodeMetrics(node: Node, figures: ProcessFigures): Registry {
     sum((slot) => (slot.state.pages.mayHaveLeftovers ? 1 : 0)),
   );
   electionMetric(metric, node);
+  healthMetrics(metric, node);
   poolMetrics(metric, node);
   metric('requests_outstanding', 'Requests taken and not answered', () =>
     sum((slot) => slot.requests.outstanding),
@@ -79,6 +80,30 @@ export function nodeMetrics(node: Node, figures: ProcessFigures): Registry {
 function electionMetric(metric: AddMetric, node: Node): void {
   const help = 'Leaders elected here in place of one that was lost';
   metric('elections_total', help, () => node.replicas.figures.elections);
+}
+
+function healthMetrics(metric: AddMetric, node: Node): void {
+  const largest = (field: 'lagMs' | 'lagEntries'): number =>
+    node.health.lags.reduce((most, lag) => Math.max(most, lag[field]), 0);
+  metric(
+    'peers_unreachable',
+    'Other nodes that this node has been unable to reach for 3 seconds or more',
+    () => node.health.unreachableNodeIds.length,
+  );
+  metric(
+    'manager_ports_unreachable',
+    'Reachable nodes whose manager port does not accept connections from this node',
+    () => node.health.blockedManagerNodeIds.length,
+  );
+  metric(
+    'replication_lag_seconds',
+    'Age of the oldest log entry that a voter lacks, in the slots that this node leads',
+    () => largest('lagMs') / 1000,
+  );
+  metric('replication_lag_entries', 'Most log entries that such a voter lacks', () => largest('lagEntries'));
+  metric('ready', '1 while /readyz reports that the node is ready', () =>
+    node.readiness.reasons().length === 0 ? 1 : 0,
+  );
 }
 
 function poolMetrics(metric: AddMetric, node: Node): void {

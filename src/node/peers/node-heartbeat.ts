@@ -54,6 +54,11 @@ export class NodeHeartbeat {
     return this.heardFrom.get(peer)?.silent === false;
   }
 
+  /** Whether this node's connection to the peer is open. The peer may still be silent. */
+  isConnected(peer: NodeId): boolean {
+    return this.heardFrom.has(peer);
+  }
+
   /** Whether the peer can be reached and is not about to stop: then it can take a leadership over. */
   isStaying(peer: NodeId): boolean {
     return this.isReachable(peer) && this.heardFrom.get(peer)?.stopping === false;

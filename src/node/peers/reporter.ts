@@ -11,13 +11,15 @@ import type { Replicas } from '../replicas/replicas.js';
 import type { RestlessSlots } from '../replicas/restless-slots.js';
 import { reportedConfiguration } from '../world/members.js';
 import type { NodeSlot } from '../world/node-slot.js';
+import type { HealthMonitor } from './health-monitor.js';
 import { type SlotSize, SlotSizes } from './slot-sizes.js';
 
 export interface ReporterHost {
   readonly replicas: Pick<Replicas, 'all' | 'slotCount' | 'newRestless' | 'lostMembers'>;
   readonly engine: Engine;
-  facts(): Omit<NodeReport, 'replicas' | 'damaged'>;
   mismatches?(): readonly Mismatch[];
+  facts(): Omit<NodeReport, 'replicas' | 'damaged' | 'health'>;
+  health(): Pick<HealthMonitor, 'sample' | 'report'>;
   send(report: NodeReport): void;
 }
 
@@ -51,6 +53,7 @@ export class Reporter {
 
   private reportLater(): void {
     this.timer = this.env.after(this.intervalMs, () => {
+      this.host.health().sample();
       this.report();
       this.reportLater();
     });
@@ -87,7 +90,8 @@ export class Reporter {
     if (this.reported?.length !== replicas.slotCount) this.reported = this.replicaReports();
     const mismatches = this.host.mismatches?.() ?? [];
     const facts = { ...this.host.facts(), ...(mismatches.length > 0 && { mismatches }) };
-    this.host.send({ ...facts, damaged: replicas.lostMembers(), replicas: this.reported });
+    const [damaged, health] = [replicas.lostMembers(), this.host.health().report()];
+    this.host.send({ ...facts, damaged, health, replicas: this.reported });
   }
 
   private replicaReports(): readonly ReplicaReport[] {

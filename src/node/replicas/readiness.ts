@@ -5,6 +5,9 @@
  * as long as clients wait for one. Elections are shorter, so a load balancer doesn't notice them. One slot without a leader does not make a node
  * unready: no other node could serve that slot, and if all nodes became unready, the balancer would be left without any. Only a node that has
  * just started waits for all of its slots, for a limited time.
+ *
+ * A leader counts only if this node reaches it. The node is also not ready while it is partitioned from a node that still leads slots, because
+ * then other nodes can serve keys that this one cannot.
  */
 import { userTables } from '../../cluster/manager-table.js';
 import type { PlacementClient } from '../../cluster/topology.js';
@@ -21,6 +24,8 @@ export interface ReadinessHost {
   readonly leaders: Pick<Leaders, 'of' | 'whenKnown' | 'stopWaiting'>;
   readonly placement: Pick<PlacementClient, 'trouble'> | undefined;
   readonly settings: { readonly router: Pick<NodeSettings['router'], 'noLeaderTimeoutMs'> };
+  /** Unreachable peers that still lead slots, according to other nodes. */
+  readonly health?: { readonly partitionedLeaderNodeIds: readonly number[] };
   topology(): TopologyView;
   monotonicMs(): number;
   isReachable(nodeId: number): boolean;
@@ -61,7 +66,10 @@ export class Readiness {
     const why = this.beforeSlots(view);
     if (why !== undefined) return [why];
     const trouble = this.trouble();
-    return this.isServed(view) ? [] : [`${this.waitsFor(view, this.leaderless(view))}${trouble}`];
+    if (!this.isServed(view)) return [`${this.waitsFor(view, this.leaderless(view))}${trouble}`];
+    return (this.host.health?.partitionedLeaderNodeIds ?? []).map(
+      (nodeId) => `${describeNode(view, nodeId)} leads slots, and this node cannot reach it`,
+    );
   }
 
   private trouble(): string {
@@ -122,7 +130,10 @@ export class Readiness {
   }
 
   private isLed(groupId: number): boolean {
-    return this.host.leaders.of(groupId) !== undefined;
+    // The cache still names a leader that has stepped down, until another one is elected. The local replica knows better.
+    if (this.host.replicas.get(groupId)?.leaderNodeId === 0) return false;
+    const leader = this.host.leaders.of(groupId)?.nodeId;
+    return leader !== undefined && (leader === this.host.nodeId || this.host.isReachable(leader));
   }
 
   /** Whether all slots held here have a known leader. */
@@ -142,10 +153,7 @@ export class Readiness {
     const away = [...members]
       .filter((nodeId) => nodeId !== host.nodeId && !host.isReachable(nodeId))
       .sort((a, b) => a - b);
-    const named = away.map((nodeId) => {
-      const node = view.node(nodeId);
-      return node === undefined ? `node ${nodeId}` : `${node.name} (${node.host}:${node.peerPort})`;
-    });
+    const named = away.map((nodeId) => describeNode(view, nodeId));
     const why = named.length === 0 ? '' : `; not reached: ${named.join(', ')}`;
     const slots = leaderless.length === 0 ? 'no slot has a' : `${leaderless.length} slots have no`;
     return `${slots} leader that this node knows${why}`;
@@ -157,4 +165,9 @@ export class Readiness {
     const leaderless = this.leaderless(view);
     return this.reasons()[0] ?? (leaderless.length > 0 ? this.waitsFor(view, leaderless) : '');
   }
+}
+
+function describeNode(view: TopologyView, nodeId: number): string {
+  const node = view.node(nodeId);
+  return node === undefined ? `node ${nodeId}` : `${node.name} (${node.host}:${node.peerPort})`;
 }

@@ -3,6 +3,7 @@
  */
 import type { AdminReplica, AdminSlot } from '../../rpc/admin-wire.js';
 import { PmError } from '../errors.js';
+import { HealthView } from '../health/health-view.js';
 import type { Manager } from '../manager.js';
 import { tableNamed } from '../model.js';
 import { slotViews } from '../services/views.js';
@@ -25,11 +26,11 @@ export function slotsOf(
   now: Moment,
   name: string,
 ): SlotsView {
-  const { nodeRegistry } = manager;
+  const health = new HealthView(manager.nodeRegistry);
   const table = tableOf(manager, name);
-  const slots = slotViews(table, nodeRegistry, 0, table.slots, manager.growth);
+  const slots = slotViews(table, health, 0, table.slots, manager.growth);
   trail.note(name, now.monotonicMs, slots);
-  const isAlive = (nodeId: number): boolean => nodeRegistry.isAlive(nodeId);
+  const isAlive = (nodeId: number): boolean => health.isAlive(nodeId);
   const hotKeys = manager.state().nodes.flatMap(({ nodeId }) => {
     const keys = history.hotKeysOf(nodeId, now.monotonicMs)?.keys ?? [];
     return keys.map(({ key, perMille }) => ({ nodeId, key: textOf(key), perMille }));
@@ -60,11 +61,13 @@ function copyRow(slot: AdminSlot, replica: AdminReplica, isAlive: boolean, commi
 
 function stateOf(
   { wishedNodeIds, voterNodeIds }: AdminSlot,
-  { nodeId, damaged, role }: AdminReplica,
+  { nodeId, damaged, role, unreachable, lagMs }: AdminReplica,
   isAlive: boolean,
 ): CopyRow['state'] {
   if (damaged !== '') return 'damaged';
   if (!isAlive) return 'missing';
+  if (unreachable) return 'unreachable';
+  if (lagMs) return 'lagging';
   if (!wishedNodeIds.includes(nodeId)) return 'leaving';
   const isMember = voterNodeIds.length === 0 || voterNodeIds.includes(nodeId);
   const isWhole = role !== 'REPLICA_ROLE_LEARNER' && role !== 'REPLICA_ROLE_UNSPECIFIED';

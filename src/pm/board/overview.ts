@@ -10,6 +10,7 @@ import type { AdminNode } from '../../rpc/admin-wire.js';
 import { hostPort } from '../../rpc/credentials.js';
 import { wantedCopies } from '../copies/count.js';
 import { missingCopies } from '../copies/risks.js';
+import { HealthView } from '../health/health-view.js';
 import type { Manager } from '../manager.js';
 import type { State } from '../model.js';
 import { operationView } from '../moves/views.js';
@@ -36,6 +37,7 @@ const BY_NAME = new Intl.Collator('en', { numeric: true });
 export function overviewOf(manager: Manager, history: History, now: Moment, since: number): Overview {
   const state = manager.state();
   const reported = recentReports(manager, history, now);
+  const health = new HealthView(manager.nodeRegistry);
   return {
     atMs: now.wallMs,
     clusterId: state.cluster.clusterId,
@@ -44,7 +46,7 @@ export function overviewOf(manager: Manager, history: History, now: Moment, sinc
     nodes: nodeViews(state, manager.nodeRegistry)
       .map((node) => nodeRow(node, reported.get(node.nodeId)))
       .sort((a, b) => BY_NAME.compare(a.name, b.name) || a.nodeId - b.nodeId),
-    tables: userTables(state.tables).map((table) => tableRow(table, manager)),
+    tables: userTables(state.tables).map((table) => tableRow(table, health)),
     operations: operationsOf(state, manager),
     chart: chartOf(history, state, now, since),
   };
@@ -134,13 +136,18 @@ function nodeRow(node: AdminNode, reported: Reported | undefined): NodeRow {
     address: hostPort(node.host, node.respPort),
     zone: node.zone,
     machine: node.machine ?? '',
-    state: node.alive ? (node.draining ? 'draining' : 'up') : 'down',
+    state: nodeState(node),
     version: node.version ?? '',
     certificateEndsMs: node.certificateEndsMs ?? 0,
     leads: node.leaders,
     copies: node.slots ?? 0,
     ...(reported && { now: nodePresent(reported) }),
   };
+}
+
+function nodeState({ alive, disconnected, draining }: AdminNode): NodeRow['state'] {
+  if (!alive) return disconnected ? 'disconnected' : 'down';
+  return draining ? 'draining' : 'up';
 }
 
 function nodePresent(reported: Reported): NodePresent {
@@ -153,10 +160,10 @@ function nodePresent(reported: Reported): NodePresent {
   };
 }
 
-function tableRow(table: TableInfo, { nodeRegistry }: Manager): TableRow {
-  const leaders = table.groups.map((group) => nodeRegistry.leaderOf(group.groupId));
+function tableRow(table: TableInfo, health: HealthView): TableRow {
+  const leaders = table.groups.map((group) => health.leaderOf(group.groupId));
   const changing = table.groups.filter((group) =>
-    missingCopies(group, nodeRegistry).some(({ lack }) => lack === 'gets its copy'),
+    missingCopies(group, health).some(({ lack }) => lack === 'gets its copy'),
   );
   return {
     name: table.name,

@@ -50,7 +50,8 @@ export interface NodeRow {
   readonly address: string;
   readonly zone: string;
   readonly machine: string;
-  readonly state: 'up' | 'down' | 'draining';
+  /** `disconnected`: the node is running, but has no session with PM. */
+  readonly state: 'up' | 'down' | 'draining' | 'disconnected';
   /** Empty until the node has reported. */
   readonly version: string;
   /** Wall clock; 0: the node has no certificate, or has not reported. */
@@ -133,7 +134,7 @@ export interface SlotRow {
 export interface CopyRow {
   readonly nodeId: number;
   /** `coming` and `leaving`: its members are being changed. `missing`: its node is down. */
-  readonly state: 'here' | 'coming' | 'leaving' | 'missing' | 'damaged';
+  readonly state: 'here' | 'coming' | 'leaving' | 'missing' | 'damaged' | 'unreachable' | 'lagging';
   /** Entries behind the leader. */
   readonly lag: number;
 }

@@ -6,6 +6,7 @@
 import { desiredMembers, hasMember } from '../../cluster/group-members.js';
 import { userTables } from '../../cluster/manager-table.js';
 import type { GroupInfo, GroupMember, NodeInfo, TableInfo } from '../../cluster/topology.js';
+import type { HealthView } from '../health/health-view.js';
 import type { State } from '../model.js';
 import { wantedCopies } from './count.js';
 import { type CopiesView, copiesLeft, quorumOf } from './quorum.js';
@@ -20,12 +21,24 @@ export interface Risk {
     | 'few-copies'
     | 'few-machines'
     | 'diverged'
+    | 'unreachable'
+    | 'unreachable-pm'
+    | 'disconnected'
+    | 'stalled'
     | 'certificate';
   readonly text: string;
 }
 
 /** Why a desired copy isn't there. */
-type Lack = 'is down' | 'has a damaged copy' | 'gets its copy';
+type Lack =
+  | 'is down'
+  | 'has a damaged copy'
+  | 'is unreachable from the leader'
+  | 'gets its copy'
+  | 'lags behind the leader';
+
+/** The nodes' reports. Without the observations of a HealthView, every replica on a live node counts as reachable and caught up. */
+type RiskView = CopiesView & Partial<Pick<HealthView, 'arePartitioned' | 'lagMs'>>;
 
 interface MissingCopy {
   readonly nodeId: number;
@@ -42,12 +55,14 @@ interface Trouble {
   readonly missing: readonly MissingCopy[];
   /** Whether the slot has no majority, but a copy that it can be recovered from. */
   readonly isRecoverable: boolean;
+  /** Whether the slot has no leader, and some of its running voters cannot reach each other. */
+  readonly isPartitioned?: boolean;
 }
 
 const RANGES_NAMED_MAX = 8;
 
 /** Desired copies that can't be counted on now. */
-export function missingCopies(group: GroupInfo, view: CopiesView): readonly MissingCopy[] {
+export function missingCopies(group: GroupInfo, view: RiskView): readonly MissingCopy[] {
   const voters = view.leaderOf(group.groupId)?.report.configuration?.voters;
   const missing = desiredMembers(group).flatMap((member) => missingCopy(group, member, voters, view));
   return missing.sort((a, b) => a.nodeId - b.nodeId);
@@ -58,15 +73,20 @@ function missingCopy(
   { groupId }: GroupInfo,
   member: GroupMember,
   voters: readonly GroupMember[] | undefined,
-  view: CopiesView,
+  view: RiskView,
 ): readonly MissingCopy[] {
   const { nodeId } = member;
   if (!view.isAlive(nodeId)) return [{ nodeId, lack: 'is down' }];
   if (view.damageOf(nodeId, groupId) !== undefined) return [{ nodeId, lack: 'has a damaged copy' }];
-  return voters === undefined || hasMember(voters, member) ? [] : [{ nodeId, lack: 'gets its copy' }];
+  const leader = view.leaderOf(groupId);
+  if (leader === undefined || voters === undefined) return [];
+  if (view.arePartitioned?.(leader.nodeId, nodeId))
+    return [{ nodeId, lack: 'is unreachable from the leader' }];
+  if (!hasMember(voters, member)) return [{ nodeId, lack: 'gets its copy' }];
+  return view.lagMs?.(groupId, nodeId) ? [{ nodeId, lack: 'lags behind the leader' }] : [];
 }
 
-export function risksOf(state: State, view: CopiesView): readonly Risk[] {
+export function risksOf(state: State, view: RiskView): readonly Risk[] {
   const troubles = state.tables.flatMap((table) => risksOfTable(state, table, view));
   const worst = (kind: Risk['kind']): readonly Risk[] => troubles.filter((risk) => risk.kind === kind);
   return [...worst('no-leader'), ...worst('few-copies'), ...waitingForMachines(state, view)];
@@ -103,7 +123,7 @@ export function endingCertificates(
   });
 }
 
-function risksOfTable(state: State, table: TableInfo, view: CopiesView): readonly Risk[] {
+function risksOfTable(state: State, table: TableInfo, view: RiskView): readonly Risk[] {
   const troubles = new Map<string, { readonly trouble: Trouble; readonly slots: number[] }>();
   for (const [slot, group] of table.groups.entries()) {
     const trouble = troubleOf(table, group, view);
@@ -120,7 +140,7 @@ function risksOfTable(state: State, table: TableInfo, view: CopiesView): readonl
 }
 
 /** Undefined for a healthy slot. For one without leader and majority it counts the actual voters, not the desired members. */
-function troubleOf(table: TableInfo, group: GroupInfo, view: CopiesView): Trouble | undefined {
+function troubleOf(table: TableInfo, group: GroupInfo, view: RiskView): Trouble | undefined {
   const { voters, living, hasMajority } = quorumOf(group, view);
   const isLed = view.leaderOf(group.groupId) !== undefined;
   if (!isLed && !hasMajority) {
@@ -133,7 +153,10 @@ function troubleOf(table: TableInfo, group: GroupInfo, view: CopiesView): Troubl
   const desired = desiredMembers(group).length;
   if (isLed && missing.length === 0 && desired >= table.replicas) return undefined;
   const copies = Math.max(desired, table.replicas);
-  return { isLed, hasMajority, left: desired - missing.length, copies, missing, isRecoverable: false };
+  const isPartitioned =
+    !isLed && living.some((one) => living.some((other) => view.arePartitioned?.(one.nodeId, other.nodeId)));
+  const left = desired - missing.length;
+  return { isLed, hasMajority, left, copies, missing, isRecoverable: false, isPartitioned };
 }
 
 function riskOf(nodes: readonly NodeInfo[], table: string, trouble: Trouble): Risk {
@@ -145,6 +168,8 @@ function riskOf(nodes: readonly NodeInfo[], table: string, trouble: Trouble): Ri
     const end = !hasMajority ? '; that is no majority' : isOnEdge ? '; the next loss stops them' : '';
     return { kind: 'few-copies', text: `${left} of ${copies} copies, ${why || 'add machines'}${end}` };
   }
+  if (trouble.isPartitioned)
+    return { kind: 'no-leader', text: `no leader, its replicas cannot reach each other${why && `; ${why}`}` };
   if (hasMajority)
     return {
       kind: 'no-leader',

@@ -7,9 +7,11 @@
 
 import { collectDefaultMetrics, Gauge, Registry } from 'prom-client';
 import { userTables } from '../../cluster/manager-table.js';
-import type { GroupInfo } from '../../cluster/topology.js';
+import type { GroupInfo, NodeInfo } from '../../cluster/topology.js';
 import type { Verdict } from '../../rpc/ops-http.js';
 import { missingCopies } from '../copies/risks.js';
+import { HealthView } from '../health/health-view.js';
+import { failedLinks } from '../health/network-risks.js';
 import { markText } from '../home/mark.js';
 import type { Leadership } from '../leader.js';
 import type { Manager } from '../manager.js';
@@ -48,10 +50,12 @@ function readiness(manager: Manager, leadership: Leadership, draining: boolean):
   return { ok: true, reasons: [isLeading ? 'this PM leads' : `the PM at ${otherLeader} leads`] };
 }
 
+type AddGauge = (name: string, help: string, value: () => number) => void;
+
 function metricsOf(manager: Manager, leadership: Leadership): Registry {
   const registry = new Registry();
   collectDefaultMetrics({ register: registry });
-  const gauge = (name: string, help: string, value: () => number): void => {
+  const gauge: AddGauge = (name, help, value) => {
     new Gauge({
       name,
       help,
@@ -68,18 +72,34 @@ function metricsOf(manager: Manager, leadership: Leadership): Registry {
   gauge('talus_pm_nodes_alive', 'Nodes with a session that reported lately', () => aliveNodes(manager));
   gauge('talus_pm_tables', 'Tables', () => userTables(state()?.tables ?? []).length);
   gauge('talus_pm_slots', 'Slots of all tables', () => groups(manager).length);
-  gauge(
-    'talus_pm_slots_leaderless',
-    'Slots of which no replica says that it leads',
-    () =>
-      groups(manager).filter(({ groupId }) => manager.nodeRegistry.leaderOf(groupId) === undefined).length,
-  );
-  gauge(
-    'talus_pm_slots_short',
-    'Slots with fewer copies than desired that can be counted on',
-    () => groups(manager).filter((group) => missingCopies(group, manager.nodeRegistry).length > 0).length,
-  );
+  riskMetrics(gauge, manager);
   return registry;
+}
+
+/** The metrics that count what `talus status` lists as risks. */
+function riskMetrics(gauge: AddGauge, manager: Manager): void {
+  const count = (name: string, help: string, find: (view: HealthView) => readonly unknown[]): void =>
+    gauge(name, help, () => find(new HealthView(manager.nodeRegistry)).length);
+  const nodes = (): readonly NodeInfo[] => manager.catalog.state?.nodes ?? [];
+  count('talus_pm_slots_leaderless', 'Slots of which no replica says that it leads', (view) =>
+    groups(manager).filter(({ groupId }) => view.leaderOf(groupId) === undefined),
+  );
+  count(
+    'talus_pm_slots_short',
+    'Slots with a replica that is down, damaged, unreachable, lagging or still being built',
+    (view) => groups(manager).filter((group) => missingCopies(group, view).length > 0),
+  );
+  count('talus_pm_nodes_disconnected', 'Nodes that other nodes reach, but that have no session', (view) =>
+    nodes().filter(({ nodeId }) => view.isDisconnected(nodeId)),
+  );
+  count('talus_pm_links_failed', 'Failed connections from one running node to a port of another', (view) =>
+    failedLinks(nodes(), view),
+  );
+  gauge(
+    'talus_pm_operations_stalled',
+    'Splits, merges, membership changes, rebuilds and requested operations that make no progress',
+    () => manager.stalledOperations.count,
+  );
 }
 
 function aliveNodes(manager: Manager): number {

@@ -20,6 +20,7 @@ import { textOf } from '../../slot/model/position.js';
 import { wantedCopies } from '../copies/count.js';
 import { isRecoverable } from '../copies/quorum.js';
 import { missingCopies } from '../copies/risks.js';
+import { HealthView } from '../health/health-view.js';
 import { groupsOf, type State } from '../model.js';
 import type { NodeRegistry } from '../nodes/registry.js';
 import { countedOn } from '../nodes/removal.js';
@@ -33,20 +34,22 @@ export function clusterView(
   slotsMax: number,
   growth?: Pick<Growth, 'whyWhole'>,
 ): AdminCluster {
+  const health = new HealthView(nodeRegistry);
   return {
     clusterId: state.cluster.clusterId,
     epoch: state.cluster.epoch,
     nodes: nodeViews(state, nodeRegistry),
     tables: userTables(state.tables).map((table) => ({
       ...tableView(table),
-      slotList: table.slots > slotsMax ? [] : slotViews(table, nodeRegistry, 0, table.slots, growth),
+      slotList: table.slots > slotsMax ? [] : slotViews(table, health, 0, table.slots, growth),
     })),
     risks,
   };
 }
 
 export function nodeViews(state: State, nodeRegistry: NodeRegistry): readonly AdminNode[] {
-  const leaders = leadersByNode(state, nodeRegistry);
+  const health = new HealthView(nodeRegistry);
+  const leaders = leadersByNode(state, health);
   const slots = countsByNode(state, nodeRegistry);
   return state.nodes.map(({ registrationKey: _secret, boot: _boot, registeredEpoch: _epoch, ...node }) => ({
     ...node,
@@ -55,6 +58,7 @@ export function nodeViews(state: State, nodeRegistry: NodeRegistry): readonly Ad
     version: nodeRegistry.versionOf(node.nodeId),
     certificateEndsMs: nodeRegistry.certificateEndsMs(node.nodeId) ?? 0,
     alive: nodeRegistry.isAlive(node.nodeId),
+    disconnected: health.isDisconnected(node.nodeId),
     leaders: leaders.get(node.nodeId) ?? 0,
     slots: slots.get(node.nodeId) ?? 0,
   }));
@@ -78,21 +82,21 @@ export function tableView(table: TableInfo): AdminTable {
 /** The slots from `from` to before `to`. */
 export function slotViews(
   table: TableInfo,
-  nodeRegistry: NodeRegistry,
+  health: HealthView,
   from = 0,
   to = table.slots,
   growth?: Pick<Growth, 'whyWhole'>,
 ): readonly AdminSlot[] {
   return table.groups.slice(from, to).map(({ groupId }, at) => {
     const why = growth?.whyWhole(table, groupId);
-    return { ...slotView(table, from + at, nodeRegistry), ...(why && { full: WHOLE_TEXTS[why] }) };
+    return { ...slotView(table, from + at, health), ...(why && { full: WHOLE_TEXTS[why] }) };
   });
 }
 
-function slotView(table: TableInfo, slot: number, nodeRegistry: NodeRegistry): AdminSlot {
+function slotView(table: TableInfo, slot: number, health: HealthView): AdminSlot {
   const group = table.groups[slot]!;
   const { first, last } = isByRange(table) ? { first: 0, last: 0 } : hashRangeOf(table, slot);
-  const leader = nodeRegistry.leaderOf(group.groupId);
+  const leader = health.leaderOf(group.groupId);
   return {
     slot,
     groupId: group.groupId,
@@ -101,13 +105,13 @@ function slotView(table: TableInfo, slot: number, nodeRegistry: NodeRegistry): A
     lastIndex: leader?.report.lastIndex ?? 0,
     commitIndex: leader?.report.commitIndex ?? 0,
     appliedIndex: leader?.report.appliedIndex ?? 0,
-    replicas: replicaViews(group, nodeRegistry),
+    replicas: replicaViews(group, health),
     ...membersView(group, leader?.report.configuration),
-    missingNodeIds: missingCopies(group, nodeRegistry).map(({ nodeId }) => nodeId),
+    missingNodeIds: missingCopies(group, health).map(({ nodeId }) => nodeId),
     firstHashSlot: first,
     lastHashSlot: last,
     keysOf: textOf(intervalOf(table, slot)),
-    isRecoverable: isRecoverable(group, nodeRegistry),
+    isRecoverable: isRecoverable(group, health),
   };
 }
 
@@ -127,10 +131,11 @@ function membersView(
 }
 
 /** The desired members, and other nodes that report a replica of the group. */
-function replicaViews(group: GroupInfo, nodeRegistry: NodeRegistry): readonly AdminReplica[] {
-  const nodeIds = new Set([...desiredNodeIds(group), ...nodeRegistry.holdersOf(group.groupId)]);
+function replicaViews(group: GroupInfo, health: HealthView): readonly AdminReplica[] {
+  const nodeIds = new Set([...desiredNodeIds(group), ...health.holdersOf(group.groupId)]);
+  const leaderNodeId = health.leaderOf(group.groupId)?.nodeId ?? 0;
   return [...nodeIds].map((nodeId) => {
-    const replica = nodeRegistry.replicaOf(nodeId, group.groupId);
+    const replica = health.replicaOf(nodeId, group.groupId);
     return {
       nodeId,
       role: replica ? encodeRole(replica.role) : 'REPLICA_ROLE_UNSPECIFIED',
@@ -140,7 +145,9 @@ function replicaViews(group: GroupInfo, nodeRegistry: NodeRegistry): readonly Ad
       appliedIndex: replica?.appliedIndex ?? 0,
       keys: replica?.keys ?? 0,
       bytes: replica?.bytes ?? 0,
-      damaged: nodeRegistry.damageOf(nodeId, group.groupId)?.why ?? '',
+      damaged: health.damageOf(nodeId, group.groupId)?.why ?? '',
+      unreachable: health.isAlive(nodeId) && health.arePartitioned(leaderNodeId, nodeId),
+      lagMs: health.lagMs(group.groupId, nodeId),
     };
   });
 }
@@ -156,10 +163,10 @@ function countsByNode(state: State, nodeRegistry: NodeRegistry): ReadonlyMap<num
   return counts;
 }
 
-function leadersByNode(state: State, nodeRegistry: NodeRegistry): ReadonlyMap<number, number> {
+function leadersByNode(state: State, health: HealthView): ReadonlyMap<number, number> {
   const counts = new Map<number, number>();
   for (const { groupId } of state.tables.flatMap((table) => table.groups)) {
-    const nodeId = nodeRegistry.leaderOf(groupId)?.nodeId;
+    const nodeId = health.leaderOf(groupId)?.nodeId;
     if (nodeId !== undefined) counts.set(nodeId, (counts.get(nodeId) ?? 0) + 1);
   }
   return counts;

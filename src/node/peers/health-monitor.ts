@@ -1,0 +1,125 @@
+/**
+ * Samples this node's view of the cluster once per report interval: unreachable peers, blocked manager ports and replication lag. Reports to the
+ * placement manager, the metrics and /readyz all read the latest sample, so they agree with each other.
+ */
+import { desiredNodeIds } from '../../cluster/group-members.js';
+import { isManagerTable } from '../../cluster/manager-table.js';
+import {
+  type IncomingSnapshot,
+  isUnreachable,
+  LAGGING_AFTER_MS,
+  type NodeHealth,
+  type UnreachablePeer,
+} from '../../cluster/node-health.js';
+import type { NodeInfo } from '../../cluster/topology.js';
+import type { Env } from '../../env.js';
+import type { Replicas } from '../replicas/replicas.js';
+import type { NodeWorld } from '../world/world.js';
+import { type FollowerLag, FollowerLags } from './follower-lag.js';
+import { ManagerPorts } from './manager-ports.js';
+import type { NodeHeartbeat } from './node-heartbeat.js';
+import { PartitionedLeaders, type PartitionedLeadersParts } from './partitioned-leaders.js';
+
+export interface HealthMonitorParts extends PartitionedLeadersParts {
+  readonly env: Pick<Env, 'monotonicMs'>;
+  readonly world: Pick<NodeWorld, 'canConnect'>;
+  readonly replicas: Pick<Replicas, 'newRestless'>;
+  readonly nodeHeartbeat: Pick<NodeHeartbeat, 'isStaying' | 'isConnected'>;
+  readonly node: PartitionedLeadersParts['node'] & {
+    readonly nodeId: number;
+    readonly settings: { readonly reportIntervalMs: number };
+    readonly snapshots: { readonly incoming: readonly IncomingSnapshot[] };
+  };
+}
+
+export class HealthMonitor {
+  /** Voters that are behind, also those below the threshold for a report and those on unreachable peers. */
+  lags: readonly FollowerLag[] = [];
+  private latest: NodeHealth | undefined;
+  private peers: ReadonlyMap<number, UnreachablePeer> = new Map();
+  /** The nodes that `peers` was computed for. */
+  private sampledNodes: readonly NodeInfo[] = [];
+  /** Time for which this process has been observing. Its own pauses do not count, because they say nothing about the peers. */
+  private observedMs = 0;
+  private sampledAtMs: number;
+  private readonly followerLags: FollowerLags;
+  private readonly managerPorts: ManagerPorts;
+  private readonly partitionedLeaders: PartitionedLeaders;
+
+  constructor(private readonly parts: HealthMonitorParts) {
+    this.sampledAtMs = parts.env.monotonicMs();
+    this.followerLags = new FollowerLags(parts.replicas.newRestless());
+    this.managerPorts = new ManagerPorts(async (host, port) => parts.world.canConnect?.(host, port) ?? true);
+    this.partitionedLeaders = new PartitionedLeaders(parts);
+  }
+
+  /** Peers that have been unreachable for longer than a reconnection takes. */
+  get unreachableNodeIds(): readonly number[] {
+    return [...this.peers.values()].filter(isUnreachable).map(({ nodeId }) => nodeId);
+  }
+
+  get blockedManagerNodeIds(): readonly number[] {
+    return this.managerPorts.blockedNodeIds;
+  }
+
+  /** Unreachable peers that still lead slots. */
+  get partitionedLeaderNodeIds(): readonly number[] {
+    return this.partitionedLeaders.nodeIds;
+  }
+
+  sample(): void {
+    const { env, node } = this.parts;
+    const nowMs = env.monotonicMs();
+    const elapsedMs = Math.round(Math.min(nowMs - this.sampledAtMs, 2 * node.settings.reportIntervalMs));
+    this.sampledAtMs = nowMs;
+    this.observedMs += elapsedMs;
+    this.samplePeers(elapsedMs);
+    this.lags = this.followerLags.sample(this.observedMs);
+    this.managerPorts.probeIfDue(this.observedMs, () => this.managerCandidates());
+    this.partitionedLeaders.check(this.unreachableNodeIds, this.observedMs);
+  }
+
+  report(): NodeHealth {
+    const { node } = this.parts;
+    // The manager assumes that a node which is not listed is reachable, so a new node must not wait for the next sample.
+    if (node.topology().topology.nodes !== this.sampledNodes) this.samplePeers(0);
+    this.latest ??= {
+      unreachablePeers: [...this.peers.values()],
+      blockedManagerNodeIds: this.blockedManagerNodeIds,
+      laggingFollowers: this.lags
+        .filter(({ nodeId, lagMs }) => lagMs >= LAGGING_AFTER_MS && !this.isUnreachable(nodeId))
+        .map(({ groupId, nodeId, lagMs }) => ({ groupId, nodeId, lagMs })),
+      incomingSnapshots: node.snapshots.incoming,
+    };
+    return this.latest;
+  }
+
+  private isUnreachable(nodeId: number): boolean {
+    const peer = this.peers.get(nodeId);
+    return peer !== undefined && isUnreachable(peer);
+  }
+
+  private samplePeers(elapsedMs: number): void {
+    const { node, nodeHeartbeat } = this.parts;
+    const peers = new Map<number, UnreachablePeer>();
+    this.sampledNodes = node.topology().topology.nodes;
+    for (const { nodeId } of this.sampledNodes) {
+      // A peer that is shutting down is listed, or the manager would take it for a running node that has lost its session.
+      if (nodeId === node.nodeId || nodeHeartbeat.isStaying(nodeId)) continue;
+      const before = this.peers.get(nodeId);
+      const forMs = before === undefined ? 0 : before.forMs + elapsedMs;
+      peers.set(nodeId, { nodeId, forMs, isConnected: nodeHeartbeat.isConnected(nodeId) });
+    }
+    this.peers = peers;
+    this.latest = undefined;
+  }
+
+  private managerCandidates(): readonly NodeInfo[] {
+    const { node, nodeHeartbeat } = this.parts;
+    const view = node.topology();
+    const group = view.topology.tables.find(isManagerTable)?.groups[0];
+    return (group === undefined ? [] : desiredNodeIds(group))
+      .filter((nodeId) => nodeHeartbeat.isStaying(nodeId))
+      .flatMap((nodeId) => view.node(nodeId) ?? []);
+  }
+}

@@ -1,0 +1,92 @@
+/**
+ * The state of nodes and replicas as it is shown to operators. A session with the placement manager says little about whether a node does its
+ * job, so this view adds what the nodes observe of each other (cluster/node-health.ts):
+ *
+ * - A replica is healthy only if its leader reaches it and it keeps up.
+ * - A node without a session is *disconnected*, not down, as long as its peers reach it. The slots that it leads still have a leader.
+ *
+ * Planners do not use this view, because they can only act through nodes that have a session. Create a new one for each request.
+ */
+import { isUnreachable, type NodeHealth, type UnreachablePeer } from '../../cluster/node-health.js';
+import type { DamagedMember, ReplicaReport } from '../../cluster/topology.js';
+import type { CopiesView } from '../copies/quorum.js';
+import { ALIVE_MS, type LeaderView, type NodeRegistry } from '../nodes/registry.js';
+
+export class HealthView implements CopiesView {
+  /** The observations of the nodes that have a session. Nodes of earlier versions send none. */
+  readonly observations = new Map<number, NodeHealth>();
+  /** For each node, the observers that do not reach it. */
+  private readonly missedBy = new Map<number, Map<number, UnreachablePeer>>();
+  /** Keyed by leader, group and follower. */
+  private readonly lags = new Map<string, number>();
+
+  constructor(private readonly registry: NodeRegistry) {
+    for (const { nodeId } of registry.sessions()) {
+      const health = registry.isHeard(nodeId) ? registry.healthOf(nodeId) : undefined;
+      if (health === undefined) continue;
+      this.observations.set(nodeId, health);
+      for (const peer of health.unreachablePeers)
+        this.missedBy.set(peer.nodeId, (this.missedBy.get(peer.nodeId) ?? new Map()).set(nodeId, peer));
+      for (const follower of health.laggingFollowers)
+        this.lags.set(`${nodeId}/${follower.groupId}/${follower.nodeId}`, follower.lagMs);
+    }
+  }
+
+  /** Whether the node is running, with or without a session. */
+  isAlive(nodeId: number): boolean {
+    return this.registry.isAlive(nodeId) || this.isDisconnected(nodeId);
+  }
+
+  isDisconnected(nodeId: number): boolean {
+    // Right after a crash, the peers' last reports still say that they reach the node.
+    if (this.registry.silentForMs(nodeId) <= ALIVE_MS) return false;
+    return (this.missedBy.get(nodeId)?.size ?? 0) < this.observations.size;
+  }
+
+  /** What `observer` reports about `peer`, if it has been unable to reach it for longer than a reconnection takes. */
+  failedLink(observer: number, peer: number): UnreachablePeer | undefined {
+    const link = this.missedBy.get(peer)?.get(observer);
+    return link !== undefined && isUnreachable(link) ? link : undefined;
+  }
+
+  /** Whether either node cannot reach the other. Raft needs both directions. */
+  arePartitioned(one: number, other: number): boolean {
+    return (this.failedLink(one, other) ?? this.failedLink(other, one)) !== undefined;
+  }
+
+  /** The lag of a lagging follower; 0 for one that keeps up. */
+  lagMs(groupId: number, nodeId: number): number {
+    if (this.lags.size === 0) return 0;
+    return this.lags.get(`${this.leaderOf(groupId)?.nodeId}/${groupId}/${nodeId}`) ?? 0;
+  }
+
+  leaderOf(groupId: number): LeaderView | undefined {
+    return this.registry.leaderOf(groupId) ?? this.disconnectedLeaderOf(groupId);
+  }
+
+  replicaOf(nodeId: number, groupId: number): ReplicaReport | undefined {
+    return this.registry.replicaOf(nodeId, groupId);
+  }
+
+  damageOf(nodeId: number, groupId: number): DamagedMember | undefined {
+    return this.registry.damageOf(nodeId, groupId);
+  }
+
+  holdersOf(groupId: number): readonly number[] {
+    return this.registry.holdersOf(groupId);
+  }
+
+  /** A disconnected leader is known from its followers, whose report stands in for its own. If all are disconnected, their last reports count. */
+  private disconnectedLeaderOf(groupId: number): LeaderView | undefined {
+    const holders = this.holdersOf(groupId);
+    const areAllDisconnected = holders.every((nodeId) => this.isDisconnected(nodeId));
+    for (const witness of holders) {
+      if (!areAllDisconnected && !this.registry.isHeard(witness)) continue;
+      const report = this.replicaOf(witness, groupId)!;
+      const nodeId = report.leaderNodeId;
+      if (nodeId !== 0 && this.isDisconnected(nodeId) && !this.arePartitioned(witness, nodeId))
+        return { nodeId, report, sinceMs: 0 };
+    }
+    return undefined;
+  }
+}

@@ -1,0 +1,18 @@
+/** Tests whether a TCP port accepts connections. Nothing is sent. */
+import { connect } from 'node:net';
+
+export const PROBE_TIMEOUT_MS = 3000;
+
+/** Resolves with the reason why the port cannot be reached, or with undefined if it can. */
+export function probePort(host: string, port: number): Promise<string | undefined> {
+  return new Promise((resolve) => {
+    const socket = connect({ host: host.replace(/^\[(.*)\]$/, '$1'), port, timeout: PROBE_TIMEOUT_MS });
+    const end = (why: string | undefined): void => {
+      socket.destroy();
+      resolve(why);
+    };
+    socket.once('connect', () => end(undefined));
+    socket.once('timeout', () => end(`no answer within ${PROBE_TIMEOUT_MS} ms`));
+    socket.once('error', (error: NodeJS.ErrnoException) => end(error.code ?? error.message));
+  });
+}
