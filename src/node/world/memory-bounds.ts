@@ -1,7 +1,9 @@
 /**
  * Limits that keep a node's memory near the size of its pool, in addition to the pool's own limit: measured in docs/performance.md.
  */
+import { defaultLimits, type TransportLimits } from '../../rpc/limits.js';
 import { dirtyBytesBound, MIB, type NodeConfig } from './config.js';
+import { heapRestBytes } from './memory-defaults.js';
 
 /** Memory for the index and filter of one open LevelDB table file, if its rows are small. */
 const TABLE_MEMORY_BYTES = 128 * 1024;
@@ -33,9 +35,6 @@ export function openingBytes(poolBytes: number): number {
   return 2 * writeBufferBytes(poolBytes) + SMALL_FILES_BYTES;
 }
 
-/** What a node's heap holds beside records and pages. */
-const HEAP_REST_BYTES = 512 * MIB;
-
 /**
  * The bytes that V8's heap limit lacks for the pool; 0 if it is enough. All but large records and pages lie in the heap, and V8 ends a process
  * whose heap is full.
@@ -43,7 +42,21 @@ const HEAP_REST_BYTES = 512 * MIB;
 export function heapBytesLacking(
   config: Pick<NodeConfig, 'dirtyBytesMax' | 'poolBytes'>,
   limitBytes: number,
+  memoryBytes = Number.POSITIVE_INFINITY,
 ): number {
-  const wantedBytes = config.poolBytes + dirtyBytesBound(config) + HEAP_REST_BYTES;
+  const wantedBytes = config.poolBytes + dirtyBytesBound(config) + heapRestBytes(memoryBytes);
   return Math.max(0, wantedBytes - limitBytes);
+}
+
+/** The transport's limits, with its large queues reduced to `streamBytesMax`. */
+export function transportLimits(streamBytesMax: number): TransportLimits {
+  const { unsentBytesMax, replyBulkBytesMax } = defaultLimits;
+  const scale = Math.min(1, streamBytesMax / unsentBytesMax.reply);
+  const scaled = (bytes: number): number => Math.floor(bytes * scale);
+  const { sync, request, reply } = unsentBytesMax;
+  return {
+    ...defaultLimits,
+    unsentBytesMax: { ...unsentBytesMax, sync: scaled(sync), request: scaled(request), reply: scaled(reply) },
+    replyBulkBytesMax: scaled(replyBulkBytesMax),
+  };
 }

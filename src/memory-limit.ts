@@ -1,0 +1,16 @@
+/** How much memory this process may use. */
+import { totalmem } from 'node:os';
+import { getHeapStatistics } from 'node:v8';
+
+export interface MemoryLimits {
+  /** The limit of the container or service (its cgroup), or the machine's memory if that is smaller. */
+  readonly totalBytes: number;
+  /** V8 ends the process when its heap reaches this size. */
+  readonly heapBytes: number;
+}
+
+export function memoryLimits(): MemoryLimits {
+  // Without a limit, `constrainedMemory` returns undefined, 0 or 2^64, depending on the version of Node.js.
+  const totalBytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
+  return { totalBytes, heapBytes: getHeapStatistics().heap_size_limit };
+}

@@ -1,0 +1,66 @@
+/** The defaults of memory budgets follow the memory of the container or machine. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { memoryPercent, v8Flags } from '../../src/cli/children.js';
+import { loadConfig } from '../../src/config.js';
+import { memoryLimits } from '../../src/memory-limit.js';
+import { dirtyBytesBound, MIB, nodeConfigSchema } from '../../src/node/world/config.js';
+import {
+  heapBytesLacking,
+  openTablesMax,
+  transportLimits,
+  writeBufferBytes,
+} from '../../src/node/world/memory-bounds.js';
+import { memoryDefaults, queueBytesMax } from '../../src/node/world/memory-defaults.js';
+import { defaultLimits } from '../../src/rpc/limits.js';
+
+const LARGEST = nodeConfigSchema.parse({});
+/** Settings whose value does not add to a node's memory: disk space, a rate, or the size of the largest single request. */
+const NOT_MEMORY = /^(logTail|snapshotLog|snapshotBytesPer|binlog|segment|free|split|proposal|protoMax)/;
+
+test('the budgets of a node fit into its container and its heap', () => {
+  for (const mib of [256, 512, 1024, 2048, 4096])
+    for (const heapMib of [mib / 2, mib / 4]) {
+      const limits = { totalBytes: mib * MIB, heapBytes: heapMib * MIB };
+      const config = { ...LARGEST, ...memoryDefaults(limits) };
+      const { poolBytes } = config;
+      const engineBytes = 2 * writeBufferBytes(poolBytes) + (openTablesMax(poolBytes) * MIB) / 8;
+      assert.ok(
+        1.4 * (poolBytes + dirtyBytesBound(config)) + engineBytes + 150 * MIB < mib * MIB,
+        `${mib} MiB`,
+      );
+      assert.equal(heapBytesLacking(config, limits.heapBytes, limits.totalBytes), 0, `${mib} MiB`);
+    }
+});
+
+test('every large size in the settings follows the memory limit, directly or through the pool', () => {
+  const bounded = [...Object.keys(memoryDefaults(memoryLimits())), 'dirtyBytesTarget', 'dirtyBytesMax'];
+  const unbounded = Object.entries(LARGEST).filter(
+    ([key, value]) => Number(value) > 16 * MIB && !bounded.includes(key) && !NOT_MEMORY.test(key),
+  );
+  assert.deepEqual(unbounded, []);
+});
+
+test('a large machine keeps the documented defaults', () => {
+  const limits = { totalBytes: 16_384 * MIB, heapBytes: 4096 * MIB };
+  for (const [key, bound] of Object.entries(memoryDefaults(limits)))
+    assert.ok(bound >= Number(LARGEST[key as keyof typeof LARGEST]), key);
+  assert.deepEqual(transportLimits(queueBytesMax(limits.totalBytes).peerStream), defaultLimits);
+  assert.equal(transportLimits(queueBytesMax(512 * MIB).peerStream).unsentBytesMax.sync, 32 * MIB);
+});
+
+test("memory-percent lowers the defaults, and never the operator's own values", () => {
+  const env = { TALUS_MEMORY_PERCENT: `${Math.max(0.1, (100 * 512 * MIB) / memoryLimits().totalBytes)}` };
+  assert.ok(loadConfig(nodeConfigSchema, { env }).poolBytes < LARGEST.poolBytes / 2);
+  assert.equal(loadConfig(nodeConfigSchema, { env, flags: { poolBytes: '1gb' } }).poolBytes, 1024 * MIB);
+});
+
+test('the nodes of `talus start` divide the memory and the heap', () => {
+  for (const nodes of [1, 3, 7, 64])
+    assert.ok(nodes * memoryPercent(nodes) <= 100 && nodes * memoryPercent(nodes) > 95);
+  const heapFlags = (mib: number, given = ''): readonly string[] =>
+    v8Flags(2, 4, given, { totalBytes: mib * MIB, heapBytes: Math.min(mib / 2, 4096) * MIB }).slice(2);
+  assert.deepEqual(heapFlags(2048), ['--initial-old-space-size=64', '--max-old-space-size=512']);
+  assert.deepEqual(heapFlags(2048, '--max-old-space-size=900'), ['--initial-old-space-size=64']);
+  assert.deepEqual(heapFlags(32_768), ['--initial-old-space-size=192']);
+});
