@@ -59,6 +59,11 @@ interface Given {
   readonly secretFile?: string;
 }
 
+/** Schemas whose numeric defaults may be too large for this machine. `upperBounds` gets the values that were given, and returns bounds by key. */
+export const boundedDefaults = z.registry<{
+  upperBounds(given: Readonly<Record<string, unknown>>): Readonly<Record<string, number>>;
+}>();
+
 export function loadConfig<Schema extends z.ZodObject>(
   schema: Schema,
   sources: ConfigSources,
@@ -71,6 +76,8 @@ export function loadConfig<Schema extends z.ZodObject>(
     if (given) values[key] = checked(schema, key, facts, given);
     if (given?.secretFile && `${key}File` in schema.shape) values[`${key}File`] = given.secretFile;
   }
+  for (const [key, bound] of Object.entries(boundedDefaults.get(schema)?.upperBounds(values) ?? {}))
+    values[key] ??= Math.min(bound, factsOf(schema, key).default as number);
   const parsed = schema.safeParse(values);
   if (parsed.success) return parsed.data;
   const issue = parsed.error.issues[0]!;

@@ -9,6 +9,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
+import { type MemoryLimits, memoryLimits } from '../memory-limit.js';
 import { packageRoot } from '../rpc/package-root.js';
 
 /**
@@ -52,12 +53,36 @@ const SEMI_SPACE_MIB_MAX = 8;
 /** First size of V8's old generation: below it there is no full collection, which takes cores from all processes. */
 const OLD_SPACE_MIB = 192;
 
+const MIB = 1 << 20;
+/** The heap limit is never set below this, however many processes there are: an idle node must fit. */
+const HEAP_MIB_MIN = 128;
+
+/** The percentage of the memory that each of `processes` gets. */
+export function memoryPercent(processes: number): number {
+  return Math.max(0.1, Math.floor(1000 / processes) / 10);
+}
+
+/** V8 sizes its heap as if the process had all the memory. These flags fit it to the share of one of `processes`. */
+function heapFlags({ totalBytes, heapBytes }: MemoryLimits, processes: number): Record<string, number> {
+  const shareMib = Math.max(HEAP_MIB_MIN, Math.floor(totalBytes / processes / MIB));
+  return {
+    'initial-old-space-size': Math.min(OLD_SPACE_MIB, Math.floor(shareMib / 8)),
+    ...(shareMib * MIB < heapBytes && { 'max-old-space-size': shareMib }),
+  };
+}
+
 /** V8's flags for one of `processes` on `cores`, without those that the operator sets in NODE_OPTIONS (`given`). */
-export function v8Flags(cores: number, processes: number, given: string): readonly string[] {
+export function v8Flags(
+  cores: number,
+  processes: number,
+  given: string,
+  memory?: MemoryLimits,
+): readonly string[] {
   const flags = {
     'v8-pool-size': v8Workers(cores, processes),
     'max-semi-space-size': SEMI_SPACE_MIB_MAX,
     'initial-old-space-size': OLD_SPACE_MIB,
+    ...(memory && heapFlags(memory, processes)),
   };
   return Object.entries(flags).flatMap(([name, value]) =>
     new RegExp(`--${name.replaceAll('-', '[-_]')}\\b`).test(given) ? [] : [`--${name}=${value}`],
@@ -82,7 +107,7 @@ export class ChildProcesses {
     private readonly environment: NodeJS.ProcessEnv,
     private readonly processes: number,
   ) {
-    this.flags = v8Flags(availableParallelism(), processes, environment.NODE_OPTIONS ?? '');
+    this.flags = v8Flags(availableParallelism(), processes, environment.NODE_OPTIONS ?? '', memoryLimits());
     this.failure = new Promise((resolve) => {
       this.fail = resolve;
     });
@@ -95,6 +120,7 @@ export class ChildProcesses {
         MALLOC_ARENA_MAX,
         GLIBC_TUNABLES,
         UV_THREADPOOL_SIZE: `${diskWorkers(this.processes)}`,
+        TALUS_MEMORY_PERCENT: `${memoryPercent(this.processes)}`,
         ...this.environment,
         TALUS_STOP_WITH_STDIN: '1',
         TALUS_STOPPED_BY_PARENT: '1',

@@ -1,43 +1,27 @@
 /**
  * Tests a node's ports: whether they can be reached, and what its HTTP port answers.
  */
-import { connect } from 'node:net';
 import type { Env } from '../env.js';
 import type { AdminNode } from '../rpc/admin-wire.js';
+import { PROBE_TIMEOUT_MS, probePort } from '../rpc/port-probe.js';
 import type { NodeProbe } from './findings.js';
 
-const WAIT_MS = 3000;
-
 export async function probe(
-  { host, respPort, clusterPort, peerPort, httpPort }: AdminNode,
+  { host, respPort, clusterPort, peerPort, managerPort = 0, httpPort }: AdminNode,
   env: Pick<Env, 'wallMs'>,
 ): Promise<NodeProbe> {
-  const ports = [respPort, clusterPort, peerPort].filter((port) => port !== 0);
+  const ports = [respPort, clusterPort, peerPort, managerPort].filter((port) => port !== 0);
   const [http, ...reached] = await Promise.all([
     askHttp(host, httpPort, env),
-    ...ports.map((port) => reach(host, port)),
+    ...ports.map((port) => probePort(host, port)),
   ]);
   return { http, ports: Object.fromEntries(ports.map((port, at) => [port, reached[at]])) };
-}
-
-/** Why the port can't be reached; undefined when it can. */
-function reach(host: string, port: number): Promise<string | undefined> {
-  return new Promise((resolve) => {
-    const socket = connect({ host, port, timeout: WAIT_MS });
-    const end = (why: string | undefined): void => {
-      socket.destroy();
-      resolve(why);
-    };
-    socket.once('connect', () => end(undefined));
-    socket.once('timeout', () => end(`no answer within ${WAIT_MS} ms`));
-    socket.once('error', (error: NodeJS.ErrnoException) => end(error.code ?? error.message));
-  });
 }
 
 async function askHttp(host: string, port: number, env: Pick<Env, 'wallMs'>): Promise<NodeProbe['http']> {
   const at = `http://${host.includes(':') ? `[${host}]` : host}:${port}`;
   try {
-    const signal = AbortSignal.timeout(WAIT_MS);
+    const signal = AbortSignal.timeout(PROBE_TIMEOUT_MS);
     const ready = await fetch(`${at}/readyz`, { signal });
     const nowMs = env.wallMs();
     const { status, reasons } = (await ready.json()) as { status: string; reasons: readonly string[] };

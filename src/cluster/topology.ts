@@ -4,6 +4,7 @@
  * voters, written when their table was made, are created with a vote (docs/consistency.md, "New replicas").
  */
 import type { Mismatch } from './consistency.js';
+import type { NodeHealth } from './node-health.js';
 
 /** Where a key stands in its table (slot/model/position.ts): its hash slot, or its name. */
 export type Position = number | string;
@@ -162,6 +163,8 @@ export interface NodeReport {
   readonly damaged?: readonly DamagedMember[];
   /** Slots with a replica on this node in which the consistency check found a mismatch, until a later pass finds none. */
   readonly mismatches?: readonly Mismatch[];
+  /** Absent in reports of earlier versions. */
+  readonly health?: NodeHealth;
 }
 
 export interface DamagedMember {

@@ -33,6 +33,7 @@ import { openNodeBinlog } from './disk/open-binlog.js';
 import { openNodeEngine } from './disk/open-engine.js';
 import { DiskWatch, sampleSpaceDuringStart } from './disk/watch.js';
 import { Tracer } from './measures/tracer.js';
+import { HealthMonitor } from './peers/health-monitor.js';
 import { HeartbeatContent } from './peers/heartbeat-content.js';
 import { NodeHeartbeat } from './peers/node-heartbeat.js';
 import { Outbox } from './peers/outbox.js';
@@ -85,6 +86,7 @@ export class Node implements SessionHost {
   readonly checker: ConsistencyChecker;
   /** The placement manager's slot, for the manager that this node carries. */
   readonly manager: ManagerReplica;
+  readonly health: HealthMonitor;
   readonly users = new Users(this);
   /** A random id of this start of the node; not a member's incarnation. */
   readonly incarnation: string;
@@ -137,7 +139,8 @@ export class Node implements SessionHost {
     this.units = new Units({ env, replicas, machine: stateMachine, node: this, fatal: world.fatal });
     replicas.units = this.units;
     const tracer = Tracer.of(world, () => this.topologyView.featureLevel);
-    this.forwarder = new Forwarder(env, lane, replicas, settings.router.requestTimeoutMs, tracer);
+    const { requestTimeoutMs, peerRequestBytesMax } = settings.router;
+    this.forwarder = new Forwarder(env, lane, replicas, requestTimeoutMs, tracer, peerRequestBytesMax);
     this.channels = new Channels(env, lane, this, view.settings);
     const checking = { env, engine, replicas, transport: lane, node: this, fatal: world.fatal };
     this.checker = new ConsistencyChecker(checking);
@@ -163,7 +166,7 @@ export class Node implements SessionHost {
       sessionAddress: () => this.placement?.sessionAddress,
     });
     this.reporter = new Reporter(env, settings.reportIntervalMs, {
-      ...{ replicas, engine },
+      ...{ replicas, engine, health: () => this.health },
       facts: () => ({ nodeId: this.nodeId, epoch: this.topologyView.epoch, pid }),
       mismatches: () => this.checker.mismatches,
       send: (report) => {
@@ -174,6 +177,7 @@ export class Node implements SessionHost {
     const codec = createCodec({ encodeEntries, decodeEntries });
     this.receivers = { channels, forwarder, heartbeats, nodeHeartbeat, replicas, snapshots, codec, checker };
     const parts = { env, replicas, node: this, leaders, forwarder, reporter };
+    this.health = new HealthMonitor({ ...parts, world, nodeHeartbeat });
     this.diskWatch = new DiskWatch({ ...parts, binlog, checkpointer, fatal: world.fatal });
     this.membershipReconciler = new MembershipReconciler(parts);
     this.databases = new NewDatabases(env, settings.databases, this);

@@ -6,6 +6,7 @@ import type { MetadataSlot } from '../cluster/metadata-slot.js';
 import type { Boot, Topology } from '../cluster/topology.js';
 import { type Env, pause, silentLog } from '../env.js';
 import { keepCertificate, renewCertificate } from '../join/renewal.js';
+import { memoryLimits } from '../memory-limit.js';
 import { openProcessFolder, stopSignal } from '../process.js';
 import type { Connection, RequestHandler } from '../resp/connection.js';
 import { RespServer } from '../resp/server.js';
@@ -17,6 +18,7 @@ import { carriedManagers } from '../rpc/manager-addresses.js';
 import type { OpsHttp } from '../rpc/ops-http.js';
 import { type PeerServer, startPeerServer } from '../rpc/peer-service.js';
 import { GrpcPlacementClient } from '../rpc/placement-client.js';
+import { probePort } from '../rpc/port-probe.js';
 import { followSecretFiles } from '../rpc/secret-files.js';
 import type { ShownCertificate } from '../rpc/tls-beside.js';
 import type { PeerTransport } from '../rpc/transport.js';
@@ -49,7 +51,8 @@ import { requireFreeEngine, requirePorts } from './start-checks.js';
 import { type NodeConfig, settingsOf } from './world/config.js';
 import { raiseBoot } from './world/data-folder.js';
 import { registrationKey } from './world/json-files.js';
-import { openingBytes, openTablesMax, writeBufferBytes } from './world/memory-bounds.js';
+import { openingBytes, openTablesMax, transportLimits, writeBufferBytes } from './world/memory-bounds.js';
+import { nodeMemoryBytes, queueBytesMax } from './world/memory-defaults.js';
 import { warnOfSettings } from './world/setting-warnings.js';
 import { readTopology } from './world/topology-file.js';
 import type { NodeWorld } from './world/world.js';
@@ -141,6 +144,7 @@ class NodeProcess {
   private activity!: ActivityReader;
   private readonly startedAtMs: number;
   private readonly own = ownProcess();
+  private readonly queueBytesMax: ReturnType<typeof queueBytesMax>;
 
   constructor(
     private readonly config: NodeConfig,
@@ -151,6 +155,7 @@ class NodeProcess {
     private readonly startManager: StartManager | undefined,
   ) {
     this.ports = portsOf(config);
+    this.queueBytesMax = queueBytesMax(nodeMemoryBytes(memoryLimits(), config.memoryPercent));
     this.security = securityOf(config);
     this.endSecretFiles = followSecretFiles(config, this.security, env);
     this.endRenewals = keepCertificate(config, env);
@@ -204,7 +209,8 @@ class NodeProcess {
         return view.settings.verifyBytesPerSecond;
       },
     };
-    const live = { ...settings, slot, snapshot, verify };
+    const router = { ...settings.router, peerRequestBytesMax: this.queueBytesMax.peerRequests };
+    const live = { ...settings, slot, snapshot, verify, router };
     this.node = await Node.open(this.world(), live, () => view, process.pid);
     this.host.node = this.node;
     this.manager = await this.startManager?.(await this.carrier(tls));
@@ -272,6 +278,7 @@ class NodeProcess {
         });
         return this.placement;
       },
+      canConnect: async (host, port) => (await probePort(host, port)) === undefined,
       slowness: slownessBy(this.own),
       traces: this.traces(),
       fatal: this.fatal,
@@ -315,6 +322,7 @@ class NodeProcess {
       env,
       identity: { ...identity, boot: this.boot },
       security,
+      limits: transportLimits(this.queueBytesMax.peerStream),
       outdated,
     });
     this.transport = transport;
@@ -348,6 +356,7 @@ class NodeProcess {
         },
       },
       env,
+      unreadBytesMax: Math.max(this.queueBytesMax.unreadReplies, config.clientOutputBufferMax),
       nextConnectionId: () => ++this.connectionId,
       writer: new ReplyWriter(),
       open: (connection) => this.open(connection, kind),

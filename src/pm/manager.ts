@@ -24,6 +24,9 @@ import { renewals } from './copies/renewals.js';
 import { Repairs } from './copies/repairs.js';
 import { endingCertificates, type Risk, risksOf } from './copies/risks.js';
 import { PmError } from './errors.js';
+import { HealthView } from './health/health-view.js';
+import { networkRisks } from './health/network-risks.js';
+import { StalledOperations } from './health/stalled-operations.js';
 import { Home } from './home/home.js';
 import { markText } from './home/mark.js';
 import { type ClusterRecord, type NodeRecord, type State, slotNamed, topologyOf } from './model.js';
@@ -68,6 +71,8 @@ export interface ManagerOptions extends PasswordHashing {
   readonly growth?: GrowthLimits;
   /** Why the metadata can't be changed now; undefined if it can. */
   readonly trouble?: () => string | undefined;
+  /** The address of the leading PM, if that is another one. */
+  readonly otherLeader?: () => string | undefined;
   /** Asks the PM at an address about its cluster. */
   readonly askPm?: (address: string) => Promise<AdminCluster>;
   /** Sends this PM's address to a node that has no session here. */
@@ -93,6 +98,7 @@ export class Manager {
   readonly rivals: Rivals;
   readonly growth: Growth;
   readonly home: Home;
+  readonly stalledOperations = new StalledOperations();
   /** Its `check` holds decisions back until nodes have reported, and refuses them if the store was restored from an older copy. */
   private readonly metadata: NewestMetadata;
   private readonly balancer: Balancer;
@@ -177,11 +183,19 @@ export class Manager {
     if (trouble !== undefined)
       first.push({ kind: 'no-pm', text: `${trouble}: data flows, but nothing can be changed` });
     const state = this.state();
+    const leader = this.options.otherLeader?.();
+    if (leader !== undefined) {
+      const text = `this placement manager cannot reach the leading one at ${leader}, so the state of nodes and slots is unknown here`;
+      return [...first, { kind: 'unreachable-pm', text }];
+    }
+    const health = new HealthView(this.nodeRegistry);
     return [
       ...first,
       ...this.bootstrap.risks(state),
-      ...risksOf(state, this.nodeRegistry),
+      ...risksOf(state, health),
       ...divergedReplicas(state, this.nodeRegistry),
+      ...networkRisks(state.nodes, health),
+      ...this.stalledOperations.risks(),
       ...endingCertificates(state, this.nodeRegistry, this.options.env.wallMs()),
     ];
   }
@@ -353,8 +367,15 @@ export class Manager {
       this.bootstrap.advance();
       this.missingNodes.tick(this.isLeading ? this.catalog.state : undefined);
       this.planning.tick(this.isLeading);
+      this.observeOperations();
       if (this.options.balanceLeaders && this.isLeading) this.balance();
     });
+  }
+
+  private observeOperations(): void {
+    const state = this.isLeading ? this.catalog.state : undefined;
+    if (state === undefined) return this.stalledOperations.reset();
+    this.stalledOperations.observe(state, new HealthView(this.nodeRegistry), this.options.env.monotonicMs());
   }
 
   private balance(): void {

@@ -145,6 +145,7 @@ function joinManager(
     replaceAfterMs: config.replaceAfterSeconds * 1000,
     growth: growthLimits(config),
     trouble: () => joined.leadership?.trouble,
+    otherLeader: () => joined.leadership?.otherLeader,
     askPm: (address) => clusterAt(address, security, env),
     ...(sendAddress && {
       sendAddress: ({ host, peerPort }: NodeInfo, { clusterId, epoch }: ClusterRecord) =>

@@ -22,6 +22,8 @@ export interface RespServerOptions {
   readonly port: number;
   readonly maxClients: number;
   readonly limits: ConnectionLimits;
+  /** Lowers the limit on the replies that all clients together leave unread. */
+  readonly unreadBytesMax?: number;
   /** If set, only TLS is accepted. */
   readonly tls?: tls.TlsOptions;
   readonly env: Pick<Env, 'after' | 'defer' | 'log' | 'turnMs'>;
@@ -79,6 +81,7 @@ export class RespServer {
       () => options.env.turnMs(),
       (delayMs, run) => options.env.after(delayMs, run),
     );
+    if (options.unreadBytesMax !== undefined) this.turns.unread.limitTo(options.unreadBytesMax);
     this.listener = this.createListener();
   }
 

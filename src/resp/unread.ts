@@ -21,7 +21,12 @@ const GRANTED_BYTES_MAX = 536_870_912;
 export class UnreadGrants {
   private granted = 0;
 
-  constructor(private readonly bytesMax = GRANTED_BYTES_MAX) {}
+  constructor(private bytesMax = GRANTED_BYTES_MAX) {}
+
+  /** Lowers the limit, on a node with little memory. */
+  limitTo(bytes: number): void {
+    this.bytesMax = Math.min(this.bytesMax, bytes);
+  }
 
   take(bytes: number): boolean {
     if (this.granted + bytes > this.bytesMax) return false;

@@ -4,6 +4,7 @@
  * A snapshot is offered by a Raft message: a replica that needs none, or none from this leader, refuses. A newer offer replaces an older one of the
  * same group, which its sender has given up; but an installation that has begun is finished.
  */
+import type { IncomingSnapshot } from '../../cluster/node-health.js';
 import type { NodeId } from '../../rpc/transport.js';
 import type { Slot } from '../../slot/slot.js';
 import {
@@ -33,6 +34,13 @@ export class IncomingSnapshots<R> {
 
   get active(): number {
     return this.underWay.size;
+  }
+
+  get progress(): readonly IncomingSnapshot[] {
+    return [...this.underWay.values()].map(({ slot, receiver }) => ({
+      groupId: slot.descriptor.groupId,
+      bytes: receiver.bytes,
+    }));
   }
 
   received(from: NodeId, message: SnapshotMessage): void {

@@ -2,6 +2,7 @@
  * Sends and receives snapshots (snapshots-out.ts, snapshots-in.ts): one lane for each direction, common counters, and one `close`.
  */
 
+import type { IncomingSnapshot } from '../../cluster/node-health.js';
 import type { MemberId } from '../../raft/message.js';
 import type { NodeId } from '../../rpc/transport.js';
 import type { Slot } from '../../slot/slot.js';
@@ -25,6 +26,10 @@ export class Snapshots<R> implements SlotSnapshots<Slot<R>> {
   /** Number of snapshots that wait or are being sent or received. */
   get active(): number {
     return this.out.active + this.in.active;
+  }
+
+  get incoming(): readonly IncomingSnapshot[] {
+    return this.in.progress;
   }
 
   wanted(slot: Slot<R>, member: MemberId): void {

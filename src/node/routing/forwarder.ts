@@ -21,7 +21,7 @@ import { BlockedCalls } from './blocked-calls.js';
 import { LargeReplies } from './large-replies.js';
 import { type ForwardedRequest, type ForwardOutcome, type Leadership, Outstanding } from './outstanding.js';
 import type { Payload } from './payload.js';
-import { PeerRequests } from './peer-requests.js';
+import { PeerRequests, WAITING_BYTES_MAX } from './peer-requests.js';
 import {
   decodeReplyMessage,
   decodeRequest,
@@ -87,6 +87,7 @@ export class Forwarder {
     private readonly local: LocalSlots,
     requestTimeoutMs: number,
     private readonly tracer?: Tracer,
+    peerRequestBytesMax = WAITING_BYTES_MAX,
   ) {
     this.nextRequestId = Math.floor(env.random.float() * REQUEST_ID_START_MAX);
     this.blocked = new BlockedCalls(env);
@@ -102,6 +103,7 @@ export class Forwarder {
       turns,
       (from, request) => this.executeFor(from, request),
       (from) => this.large.hasRoomFor(from),
+      Math.min(peerRequestBytesMax, WAITING_BYTES_MAX),
     );
   }
 

@@ -13,7 +13,7 @@ import type { NodeId } from '../../rpc/transport.js';
  * Memory that one peer's waiting requests may hold; further ones are refused. The peer's own limits don't bound it: a peer that stops taking
  * replies gives up on its requests after their timeout, and its clients send more.
  */
-const WAITING_BYTES_MAX = 268_435_456;
+export const WAITING_BYTES_MAX = 268_435_456;
 /** About what the objects of a decoded request take, besides its message. */
 const REQUEST_OVERHEAD_BYTES = 512;
 

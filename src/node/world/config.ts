@@ -4,10 +4,13 @@
 import { z } from 'zod';
 import { DATABASES_MAX } from '../../cluster/databases.js';
 import { managerSettings } from '../../cluster/manager-settings.js';
+import { boundedDefaults } from '../../config.js';
+import { memoryLimits } from '../../memory-limit.js';
 import { DEFAULT_CONNECTION_LIMITS, DEFAULT_PARSER_LIMITS } from '../../resp/limits.js';
 import { type CheckpointSettings, CLEARED_STEPS_MAX } from '../../slot/checkpoint/checkpoint.js';
 import { SNAPSHOT_CHUNK_BYTES_MAX } from '../../slot/snapshot/codec.js';
 import { ADDRESS, HOST } from '../../written-by-people.js';
+import { memoryDefaults } from './memory-defaults.js';
 import type { NodeSettings } from './settings.js';
 
 const port = z.int().min(0).max(65535);
@@ -170,6 +173,14 @@ export const nodeConfigSchema = z.object({
   freeBytesMin: bytes(0, 256 * MIB).describe(
     'with less free disk than this a node is low on disk: a slot refuses writes that may need room when most of its nodes are low, and all writes when its leader has less than half of this',
   ),
+  memoryPercent: z
+    .number()
+    .min(0.1)
+    .max(100)
+    .default(100)
+    .describe(
+      "this node's share of the memory of its container or machine; with less than about 4 GiB, the defaults of pool-bytes and the other memory budgets shrink to fit",
+    ),
   poolBytes: bytes(MIB, 1024 * MIB).describe(
     'records, pages and names of keys in memory; the slots of the node share it. CONFIG SET lowers it, and sets it back',
   ),
@@ -245,6 +256,10 @@ export const nodeConfigSchema = z.object({
     .enum(['debug', 'info', 'warn', 'error'])
     .default('info')
     .describe('least level that is logged. CONFIG SET changes it'),
+});
+
+boundedDefaults.add(nodeConfigSchema, {
+  upperBounds: ({ memoryPercent }) => memoryDefaults(memoryLimits(), memoryPercent as number | undefined),
 });
 
 export type NodeConfig = z.output<typeof nodeConfigSchema>;

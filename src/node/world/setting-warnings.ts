@@ -1,12 +1,17 @@
 /** Warns at startup of settings that work now, but may later fail the operator. */
-import { getHeapStatistics } from 'node:v8';
 import type { Env } from '../../env.js';
+import { memoryLimits } from '../../memory-limit.js';
 import { isWildcard } from '../../rpc/manager-addresses.js';
 import { MIB, type NodeConfig } from './config.js';
 import { heapBytesLacking } from './memory-bounds.js';
+import { NODE_BYTES_MIN, nodeMemoryBytes } from './memory-defaults.js';
 
 export function warnOfSettings(config: NodeConfig, env: Env): void {
-  warnOfSmallHeap(config, env);
+  const limits = memoryLimits();
+  const memoryBytes = nodeMemoryBytes(limits, config.memoryPercent);
+  env.log.info('memory budget', { memoryBytes, heapBytes: limits.heapBytes, poolBytes: config.poolBytes });
+  warnOfLowMemory(config, memoryBytes, env);
+  warnOfSmallHeap(config, limits.heapBytes, memoryBytes, env);
   warnOfAddress(config, env);
 }
 
@@ -16,9 +21,20 @@ function warnOfAddress({ advertiseHost, host }: NodeConfig, env: Env): void {
   env.log.warn('no other machine can reach this node: advertise-host is missing', { host });
 }
 
-function warnOfSmallHeap(config: NodeConfig, env: Env): void {
-  const { heap_size_limit: limitBytes } = getHeapStatistics();
-  const lackingBytes = heapBytesLacking(config, limitBytes);
+function warnOfLowMemory({ poolBytes }: NodeConfig, memoryBytes: number, env: Env): void {
+  // A full pool takes about twice its size, with the dirty data and the garbage between two collections.
+  const neededBytes = Math.max(NODE_BYTES_MIN, 2 * poolBytes);
+  if (memoryBytes >= neededBytes) return;
+  const remedy = `give the node at least ${Math.ceil(neededBytes / MIB)} MiB`;
+  env.log.warn('the node has too little memory and may be killed under load', {
+    memoryBytes,
+    poolBytes,
+    remedy: neededBytes > NODE_BYTES_MIN ? `${remedy}, or lower pool-bytes` : remedy,
+  });
+}
+
+function warnOfSmallHeap(config: NodeConfig, limitBytes: number, memoryBytes: number, env: Env): void {
+  const lackingBytes = heapBytesLacking(config, limitBytes, memoryBytes);
   if (lackingBytes === 0) return;
   env.log.warn('the heap is too small for the pool: V8 ends the process when it is full', {
     poolBytes: config.poolBytes,

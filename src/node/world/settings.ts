@@ -47,4 +47,6 @@ export interface RouterSettings {
   readonly requestTimeoutMs: number;
   /** A request whose slot has no leader for this long is refused: CLUSTERDOWN. */
   readonly noLeaderTimeoutMs: number;
+  /** Lowers the limit on one peer's forwarded requests that wait for their turn, on a node with little memory. */
+  readonly peerRequestBytesMax?: number;
 }

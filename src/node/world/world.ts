@@ -22,6 +22,8 @@ export interface NodeWorld {
   connectPeers(identity: Identity): Promise<PeerTransport>;
   /** Creates the client of PM. `registrationKey` is already on disk. */
   placement(registrationKey: string, identity: Identity | undefined): PlacementClient;
+  /** Tests whether a TCP port of another node accepts connections. Without it, no ports are probed. */
+  canConnect?(host: string, port: number): Promise<boolean>;
   /** Where spans of requests go; without it nothing is traced. */
   readonly traces?: TracesWorld | undefined;
   /** The factor by which lack of processor time slows the node's work (slowness.ts); 1 by default. */

@@ -140,6 +140,15 @@ export class NodeRegistry {
     return this.isAlive(nodeId) ? this.env.monotonicMs() - this.nodes.get(nodeId)!.upSinceMs : 0;
   }
 
+  /** Time since the node's last report or the start of its session; infinite if this PM has never heard from it. */
+  silentForMs(nodeId: number): number {
+    return this.env.monotonicMs() - (this.nodes.get(nodeId)?.heardMs ?? Number.NEGATIVE_INFINITY);
+  }
+
+  healthOf(nodeId: number): NodeReport['health'] {
+    return this.nodes.get(nodeId)?.report?.health;
+  }
+
   pidOf(nodeId: number): number {
     return this.nodes.get(nodeId)?.report?.pid ?? 0;
   }

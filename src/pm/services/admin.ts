@@ -19,6 +19,7 @@ import type {
 } from '../../rpc/admin-wire.js';
 import { packageVersion } from '../../rpc/package-root.js';
 import { PmError } from '../errors.js';
+import { HealthView } from '../health/health-view.js';
 import type { Manager } from '../manager.js';
 import { tableNamed } from '../model.js';
 import { moveHandlers } from '../moves/handlers.js';
@@ -51,7 +52,10 @@ export function adminHandlers(manager: Manager, calls: Calls): UntypedServiceImp
       const from = firstOfPage(pageToken);
       const to = pageSize > 0 ? from + pageSize : table.slots;
       const nextPageToken = to < table.slots ? String(to) : '';
-      return { slots: slotViews(table, nodeRegistry, from, to, manager.growth), nextPageToken };
+      return {
+        slots: slotViews(table, new HealthView(nodeRegistry), from, to, manager.growth),
+        nextPageToken,
+      };
     }),
     CreateTable: change('CreateTable', (request: CreateTableRequest) => create(manager, request)),
     UpdateTable: change('UpdateTable', async ({ name, replicas }: UpdateTableRequest) => {

@@ -5,6 +5,7 @@
 import { findingsOf, wordFor } from '../../../src/cli/findings.js';
 import type { Recovered } from '../../../src/pm/copies/recovery.js';
 import { PmError } from '../../../src/pm/errors.js';
+import { HealthView } from '../../../src/pm/health/health-view.js';
 import { nodeViews, slotViews } from '../../../src/pm/services/views.js';
 import type { DiskWorld, Machine } from './world.js';
 
@@ -41,7 +42,7 @@ export class Operator {
   advice(): readonly string[] {
     const { manager } = this.world;
     const state = manager.state();
-    const slots = state.tables.flatMap((table) => slotViews(table, manager.nodeRegistry));
+    const slots = state.tables.flatMap((table) => slotViews(table, new HealthView(manager.nodeRegistry)));
     const isStuck = slots.some(({ isRecoverable }) => isRecoverable);
     const nodes = nodeViews(state, manager.nodeRegistry);
     const findings = nodes.flatMap((node) => findingsOf(node, WELL, isStuck, wordFor(node, nodes)));
@@ -74,7 +75,7 @@ export class Operator {
     if (away !== undefined) return this.start(away);
     const { manager } = this.world;
     const info = manager.state().tables.find(({ name }) => name === table)!;
-    for (const { slot, leaderNodeId, isRecoverable } of slotViews(info, manager.nodeRegistry))
+    for (const { slot, leaderNodeId, isRecoverable } of slotViews(info, new HealthView(manager.nodeRegistry)))
       if (leaderNodeId === 0 || isRecoverable)
         await this.say(
           `slot recover ${table} ${slot}`,
