@@ -1,0 +1,234 @@
+/** The program that network-health.long.ts runs in namespaces of its own. Its argument is the path of Prometheus, if there is one. */
+import assert from 'node:assert/strict';
+import { execFileSync, spawn } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { RespClient } from '../../jepsen-style/resp-client.js';
+import { machineFiles } from '../../src/cli/machine-folder.js';
+import { type AdminCluster, adminService } from '../../src/rpc/admin-wire.js';
+import { securityOf } from '../../src/rpc/credentials.js';
+import { GrpcClient } from '../../src/rpc/grpc-client.js';
+import { packageRoot } from '../../src/rpc/package-root.js';
+import { Namespaces } from './namespaces.js';
+import {
+  assertTruthful,
+  type Block,
+  type Metrics,
+  NETWORK_FAULTS,
+  NODE_IDS,
+  parseMetrics,
+  type Signals,
+} from './network-faults.js';
+import { type Outcome, run } from './processes.js';
+
+const PORTS = { resp: 9221, cluster: 9321, peer: 9421, http: 9621, manager: 9300, managerHttp: 9301 };
+const WAIT_MS_MAX = 120_000;
+const LOAD_MS = 20_000;
+const PROMETHEUS = '127.0.0.1:9090';
+/** These alerts are about the past, or follow from an unreachable peer after a delay. */
+const NOT_COMPARED = ['TalusLeadersLost', 'TalusSlow', 'TalusReplicationLag', 'TalusDiskLow'];
+
+const prometheus = process.argv[2];
+const directory = mkdtempSync(join(tmpdir(), 'talus-health-'));
+process.on('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 10 }));
+// The names of network namespaces are files. A private directory keeps them apart from those of other tests.
+execFileSync('sh', ['-c', 'mkdir -p /run/netns && mount -t tmpfs netns /run/netns']);
+const network = Namespaces.create(NODE_IDS.length, '10.0.0');
+
+function commandOn(nodeId: number, words: readonly string[]) {
+  const [program, ...args] = [
+    ...network.prefix(nodeId),
+    process.execPath,
+    join(packageRoot(), 'bin', 'talus.js'),
+    ...words,
+  ];
+  return { program: program!, args, environment: { TALUS_DATA_DIR: join(directory, `${nodeId}`) } };
+}
+
+function talus(nodeId: number, ...words: string[]): Promise<Outcome> {
+  const { program, args, environment } = commandOn(nodeId, words);
+  return run(program, args, { environment });
+}
+
+/** Repeats the assertions until they hold. */
+async function eventually<T>(check: () => Promise<T>): Promise<T> {
+  for (const endMs = Date.now() + WAIT_MS_MAX; ; await sleep(1000)) {
+    try {
+      return await check();
+    } catch (error) {
+      if (Date.now() > endMs) throw error;
+    }
+  }
+}
+
+function get(nodeId: number, port: number, path: string): Promise<Response> {
+  return fetch(`http://${network.hostOf(nodeId)}:${port}${path}`, { signal: AbortSignal.timeout(5000) });
+}
+
+async function scrape(nodeId: number, port: number): Promise<Metrics> {
+  return parseMetrics(await (await get(nodeId, port, '/metrics')).text());
+}
+
+async function startNode(nodeId: number, ...words: string[]): Promise<void> {
+  const { program, args, environment } = commandOn(nodeId, [...words, '--name', `db${nodeId}`]);
+  const env = { ...process.env, ...environment, TALUS_DEFAULT_TABLE_SLOTS: '3' };
+  spawn(program, args, { env, stdio: ['ignore', 'ignore', 'inherit'] });
+  await eventually(async () => assert.ok((await get(nodeId, PORTS.http, '/readyz')).ok));
+}
+
+/** Starts Prometheus with the shipped rules. It lists an alert as pending as soon as its condition holds. */
+function startPrometheus(program: string): void {
+  const targets = NODE_IDS.flatMap((nodeId) =>
+    [PORTS.http, PORTS.managerHttp].map((port) => `${network.hostOf(nodeId)}:${port}`),
+  );
+  const config = {
+    global: { scrape_interval: '2s', evaluation_interval: '1s' },
+    rule_files: [join(packageRoot(), 'deploy', 'grafana', 'alerts.yaml')],
+    scrape_configs: [{ job_name: 'talus', static_configs: [{ targets }] }],
+  };
+  const file = join(directory, 'prometheus.json');
+  writeFileSync(file, JSON.stringify(config));
+  const args = [
+    `--config.file=${file}`,
+    `--storage.tsdb.path=${join(directory, 'tsdb')}`,
+    '--log.level=error',
+  ];
+  spawn(program, [...args, `--web.listen-address=${PROMETHEUS}`], { stdio: 'inherit' });
+}
+
+async function assertAlerts(expected: readonly string[]): Promise<void> {
+  if (prometheus === undefined) return;
+  const response = await fetch(`http://${PROMETHEUS}/api/v1/alerts`);
+  const { data } = (await response.json()) as { data: { alerts: { labels: { alertname: string } }[] } };
+  const names = data.alerts
+    .map(({ labels }) => labels.alertname)
+    .filter((name) => !NOT_COMPARED.includes(name));
+  assert.deepEqual([...new Set(names)].sort(), [...expected].sort());
+}
+
+/** The alerts for signals that have been checked against the network. */
+function alertsFor({ nodes, manager }: Signals): readonly string[] {
+  const anyNode = (name: string): boolean =>
+    [...nodes.values()].some(({ metrics }) => metrics.get(name)! > 0);
+  const conditions = {
+    TalusNoPlacementManager: manager === undefined,
+    TalusSlotsShort: manager?.status.risks?.some(({ kind }) => kind === 'few-copies'),
+    TalusNodeDown: manager?.status.nodes.some(({ alive, disconnected }) => !alive && !disconnected),
+    TalusNodeDisconnected: manager?.status.nodes.some(({ disconnected }) => disconnected),
+    TalusNodeNotReady: [...nodes.values()].some(({ isReady }) => !isReady),
+    TalusPeersUnreachable: anyNode('talus_peers_unreachable'),
+    TalusManagerPortUnreachable: anyNode('talus_manager_ports_unreachable'),
+  };
+  return Object.entries(conditions).flatMap(([name, holds]) => (holds ? [name] : []));
+}
+
+async function askManager(nodeId: number, metrics: Metrics): Promise<Signals['manager']> {
+  const { own, authority, token } = machineFiles(join(directory, `${nodeId}`));
+  const keys = { tlsCertFile: own, tlsKeyFile: own, tlsCaFile: authority };
+  const security = securityOf({ ...keys, clusterToken: readFileSync(token, 'utf8').trim() });
+  const client = new GrpcClient(adminService(), `${network.hostOf(nodeId)}:${PORTS.manager}`, security);
+  try {
+    const deadlineMs = Date.now() + 10_000;
+    const status = await client.unary<AdminCluster>('GetCluster', {}, deadlineMs);
+    const { json } = await client.unary<{ json: string }>('GetBoardView', { name: 'overview' }, deadlineMs);
+    return { nodeId, status, dashboard: JSON.parse(json), metrics };
+  } finally {
+    client.close();
+  }
+}
+
+async function readSignals(): Promise<Signals> {
+  const nodes = new Map<number, { isReady: boolean; metrics: Metrics }>();
+  let manager: Signals['manager'];
+  for (const nodeId of NODE_IDS) {
+    const isReady = (await get(nodeId, PORTS.http, '/readyz')).ok;
+    nodes.set(nodeId, { isReady, metrics: await scrape(nodeId, PORTS.http) });
+    const metrics = await scrape(nodeId, PORTS.managerHttp);
+    if (metrics.get('talus_pm_leading') === 1) manager = await askManager(nodeId, metrics);
+  }
+  return { nodes, manager };
+}
+
+function untilTruthful(blocks: readonly Block[]): Promise<Signals> {
+  return eventually(async () => {
+    const signals = await readSignals();
+    assertTruthful(blocks, signals);
+    await assertAlerts(alertsFor(signals));
+    return signals;
+  });
+}
+
+/** Drops the packets that match on their way into a node, until `network.heal()`. */
+function drop(nodeId: number, match: string): void {
+  const [program, ...args] = network.prefix(nodeId);
+  const table = `table inet talus_cut { chain input { type filter hook input priority 0; ${match} drop; }; }`;
+  execFileSync(program!, [...args, 'nft', table]);
+}
+
+/** The commands may fail on a node that cannot reach the manager, but they never claim that all is well, or that a running node is down. */
+async function assertCommandsReportRisks(nodeId: number, { manager }: Signals): Promise<void> {
+  const [status, doctor] = await Promise.all([talus(nodeId, 'status'), talus(nodeId, 'doctor')]);
+  console.log(`db${nodeId}$ talus status\n${status.stdout.split('\n\n')[0]}${status.stderr}`);
+  assert.ok(status.code !== 0 || status.stdout.startsWith('AT RISK'), status.stdout);
+  assert.equal(doctor.code, 1, doctor.stdout);
+  if (manager?.status.nodes.every(({ alive, disconnected }) => alive || disconnected))
+    assert.doesNotMatch(status.stdout + doctor.stdout, /is down/);
+}
+
+async function assertNoFalseAlarmUnderLoad(): Promise<void> {
+  const endMs = Date.now() + LOAD_MS;
+  const writers = NODE_IDS.map(async (nodeId) => {
+    const client = await RespClient.connect({ host: network.hostOf(nodeId), port: PORTS.resp }, WAIT_MS_MAX);
+    for (let round = 0; Date.now() < endMs; round++)
+      await Promise.all(
+        Array.from({ length: 200 }, (_, at) => client.call('SET', `${round % 50}:${at}`, 'v'.repeat(1000))),
+      );
+    client.close();
+  });
+  for (; Date.now() < endMs; await sleep(1000)) {
+    const { nodes, manager } = await readSignals();
+    assert.deepEqual(manager?.status.risks, []);
+    assert.ok([...nodes.values()].every(({ isReady }) => isReady));
+    await assertAlerts([]);
+  }
+  await Promise.all(writers);
+}
+
+process.env.TALUS_PROTECTED_MODE = 'false';
+await startNode(1, 'init');
+const [ticket] = /\bt1_[\w-]+/.exec((await talus(1, 'ticket')).stdout)!;
+for (const nodeId of [2, 3]) await startNode(nodeId, 'join', `${network.hostOf(1)}:${PORTS.manager}`, ticket);
+if (prometheus !== undefined) startPrometheus(prometheus);
+let healthy = await untilTruthful([]);
+await assertNoFalseAlarmUnderLoad();
+
+for (const [number, fault] of NETWORK_FAULTS.entries()) {
+  // Every second fault starts at the node of the leading manager.
+  const one = ((healthy.manager!.nodeId - 1 + (number % 2)) % 3) + 1;
+  const blocks = fault.blocks(one, (one % 3) + 1);
+  console.log(`--- ${fault.name}, starting at db${one}`);
+  for (const { port, from, to } of blocks)
+    drop(to, `ip saddr ${network.hostOf(from)}${port === 'packets' ? '' : ` tcp dport ${PORTS[port]}`}`);
+  await assertCommandsReportRisks(one, await untilTruthful(blocks));
+  network.heal();
+  healthy = await untilTruthful([]);
+}
+
+// Only a client can tell whether it reaches a client port, so that is the job of `talus doctor`. Replication is not affected.
+for (const port of [PORTS.resp, PORTS.cluster]) {
+  console.log(`--- port ${port} of db3 is blocked`);
+  drop(3, `tcp dport ${port}`);
+  const { code, stdout } = await talus(1, 'doctor');
+  assert.equal(code, 1);
+  assert.match(stdout, new RegExp(`BAD +db3 \\(3\\): 10.0.0.3:${port} can't be reached`));
+  await untilTruthful([]);
+  network.heal();
+}
+drop(3, `tcp dport ${PORTS.http}`);
+await eventually(() => assertAlerts(['TalusTargetDown']));
+network.heal();
+await untilTruthful([]);
+assert.equal((await talus(1, 'doctor')).code, 0);
+process.exit(0);

@@ -1,0 +1,17 @@
+/**
+ * The matrix of network failures (network-faults.ts) on a cluster made by `talus init` and `talus join`, in network namespaces with nftables.
+ * Needs root. Where micromamba is installed, Prometheus evaluates the shipped alerts as well.
+ */
+import { test } from 'node:test';
+import { runApart } from '../deploy/apart.js';
+import { condaProgram, whyNoConda } from './conda.js';
+import { whyNoNamespaces } from './namespaces.js';
+
+test('health signals match every network failure and recovery', {
+  skip: whyNoNamespaces(),
+}, async (context) => {
+  const skip = whyNoConda();
+  if (skip !== undefined) await context.test('the alerts', { skip });
+  const prometheus = skip === undefined ? [condaProgram('prometheus', 'prometheus')] : [];
+  runApart(new URL('network-health-main.js', import.meta.url), ...prometheus);
+});
