@@ -11,6 +11,7 @@ import {
   type ServiceError,
 } from '@grpc/grpc-js';
 import type { Security } from './credentials.js';
+import { withoutAddressAsServerName } from './server-name.js';
 
 /** A topology or a status of many thousand slots is a few MiB. */
 export const MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
@@ -36,7 +37,8 @@ export class GrpcClient {
     address: string,
     private readonly security: CallerSecurity,
   ) {
-    this.client = new Client(address, security.channelCredentials, CHANNEL_OPTIONS);
+    const credentials = withoutAddressAsServerName(security.channelCredentials);
+    this.client = new Client(address, credentials, CHANNEL_OPTIONS);
   }
 
   /** Rejects with a ServiceError. `deadlineMs` is wall-clock time; `headers` go with the call. */

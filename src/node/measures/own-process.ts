@@ -25,7 +25,8 @@ export function ownProcess(): Own {
       return { allocatedBytes: heapUsed + external, activeBytes: heapTotal + external };
     },
     loop: () => ({
-      turns: performance.nodeTiming.uvMetricsInfo.loopCount,
+      // Node.js counts the turns from 20.18 and 22.8 on.
+      turns: performance.nodeTiming.uvMetricsInfo?.loopCount ?? 0,
       busyMs: performance.eventLoopUtilization().active,
     }),
     cpu: () => process.cpuUsage(),

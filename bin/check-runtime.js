@@ -1,0 +1,18 @@
+// Detects a Node.js version or an operating system that Talus does not run on.
+// This file and talus.js must parse on old versions of Node.js, so they use no recent syntax.
+const { engines } = require('../package.json');
+
+const SERVER_COMMANDS = ['start', 'node', 'pm', 'init', 'join'];
+
+/** Returns why the command line `words` cannot run here, or undefined if it can. */
+function unsupportedRuntime(version, platform, words) {
+  const oldest = engines.node.replace('>=', '');
+  if (version.localeCompare(oldest, 'en', { numeric: true }) < 0)
+    return `Node.js ${oldest} or later is required, but this is Node.js ${version} (${process.execPath})`;
+  const hasSubcommand = ['node', 'pm'].includes(words[0]) && /^[a-z]/.test(words[1] || '');
+  const startsServer = SERVER_COMMANDS.includes(words[0]) && !hasSubcommand && !words.includes('--help');
+  if (platform === 'win32' && startsServer) return 'servers do not run on Windows; use WSL 2 or a container';
+  return undefined;
+}
+
+module.exports = { unsupportedRuntime };

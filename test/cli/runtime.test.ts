@@ -1,0 +1,22 @@
+/** Checks that depend on the version of Node.js and on the operating system. cluster/node-versions.long.ts runs real versions. */
+import assert from 'node:assert/strict';
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { packageRoot } from '../../src/rpc/package-root.js';
+
+const { unsupportedRuntime } = createRequire(import.meta.url)(join(packageRoot(), 'bin', 'check-runtime.js'));
+
+test('versions of Node.js below the one in `engines` are rejected', () => {
+  for (const version of ['8.17.0', '18.20.5', '20.9.0', '20.11.1'])
+    assert.match(unsupportedRuntime(version, 'linux', ['status']), /^Node.js 20.12.0 or later is required/);
+  for (const version of ['20.12.0', '20.20.2', '22.3.0', '100.0.0'])
+    assert.equal(unsupportedRuntime(version, 'linux', ['init']), undefined);
+});
+
+test('on Windows, servers are rejected and admin commands are not', () => {
+  for (const words of [['start'], ['init'], ['join', 'a:1', 't'], ['node', '--port', '1'], ['pm']])
+    assert.match(unsupportedRuntime('24.0.0', 'win32', words), /use WSL 2/);
+  for (const words of [['status'], ['node', 'list'], ['start', '--help']])
+    assert.equal(unsupportedRuntime('24.0.0', 'win32', words), undefined);
+});

@@ -1,0 +1,92 @@
+/**
+ * `engines` in package.json is true: `talus init`, `talus join` and the admin commands work on the oldest Node.js that it allows, on the current
+ * LTS release and on the newest one. The versions come from conda-forge.
+ */
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { freePorts } from '../../jepsen-style/ports.js';
+import { RespClient } from '../../jepsen-style/resp-client.js';
+import { packageRoot } from '../../src/rpc/package-root.js';
+import { temporaryFolder } from '../pm/real.js';
+import { condaProgram, whyNoConda } from './conda.js';
+import { run } from './processes.js';
+
+const TALUS = join(packageRoot(), 'bin', 'talus.js');
+const { engines } = JSON.parse(readFileSync(join(packageRoot(), 'package.json'), 'utf8'));
+const OLDEST = /^>=(\d+\.\d+)\.\d+$/.exec(engines.node)![1]!;
+const VERSIONS = { oldest: `nodejs=${OLDEST}`, 'current LTS': 'nodejs=24', newest: 'nodejs' };
+const WAIT_MS_MAX = 120_000;
+
+async function waitFor(what: () => string, holds: () => Promise<boolean> | boolean): Promise<void> {
+  for (const endMs = Date.now() + WAIT_MS_MAX; !(await holds()); await sleep(500))
+    assert.ok(Date.now() < endMs, what());
+}
+
+/** Runs `talus init` or `talus join` until the test ends, and resolves when it has printed how clients connect. */
+async function startNode(context: TestContext, node: string, name: string, words: readonly string[]) {
+  const port = await freePorts([0, 100, 200, 300, 301, 400]);
+  const options = ['--name', name, '--machine', name, '--host', '127.0.0.1'];
+  const ports = ['--port', `${port}`, '--manager-port', `${port + 300}`];
+  let stop = async (): Promise<unknown> => undefined;
+  context.after(() => stop());
+  const environment = { TALUS_DATA_DIR: await temporaryFolder(context) };
+  const child = spawn(node, [TALUS, ...words, ...options, ...ports], {
+    env: { ...process.env, ...environment },
+  });
+  const closed = once(child, 'close');
+  stop = () => (child.kill('SIGKILL') ? closed : Promise.resolve());
+  let output = '';
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk));
+  await waitFor(
+    () => output,
+    () => {
+      assert.equal(child.exitCode, null, output);
+      return output.includes('redis-cli');
+    },
+  );
+  const talus = (...command: string[]) => run(node, [TALUS, ...command], { environment });
+  return { port, talus };
+}
+
+for (const [name, spec] of Object.entries(VERSIONS))
+  test(`three nodes form a cluster on the ${name} Node.js`, { skip: whyNoConda() }, async (context) => {
+    const node = condaProgram(spec, 'node');
+    context.diagnostic((await run(node, ['--version'])).stdout.trim());
+    const first = await startNode(context, node, 'db1', ['init']);
+    const [ticket] = /\bt1_[\w-]+/.exec((await first.talus('ticket')).stdout)!;
+    const joining = ['join', `127.0.0.1:${first.port + 300}`, ticket];
+    await startNode(context, node, 'db2', joining);
+    const third = await startNode(context, node, 'db3', joining);
+    let doctor = { code: 1, stdout: '' };
+    await waitFor(
+      () => doctor.stdout,
+      async () => {
+        doctor = await third.talus('doctor');
+        return doctor.code === 0 && doctor.stdout.includes('every slot has its copies');
+      },
+    );
+    const client = await RespClient.connect({ host: '127.0.0.1', port: third.port }, WAIT_MS_MAX);
+    const commands = [
+      ['SET', 'k', 'v'],
+      ['EVAL', "return redis.call('GET', KEYS[1])", '1', 'k'],
+      ['INFO', 'everything'],
+    ];
+    for (const command of commands) assert.equal((await client.call(...command)).kind, 'ok', command[0]);
+    client.close();
+    const metrics = await fetch(`http://127.0.0.1:${third.port + 400}/metrics`);
+    assert.match(await metrics.text(), /^talus_peers_unreachable 0$/m);
+  });
+
+test('an older Node.js gets a message that names the required version', { skip: whyNoConda() }, async () => {
+  const { code, stderr } = await run(condaProgram('nodejs=18', 'node'), [TALUS, 'status']);
+  assert.equal(code, 1);
+  assert.ok(
+    stderr.startsWith(`talus: Node.js ${OLDEST}.0 or later is required, but this is Node.js 18.`),
+    stderr,
+  );
+});
