@@ -17,6 +17,7 @@ import { type Frames, type PeerMethodName, peerMethods } from './frames.js';
 import { type ConnectionId, checkAnswer, type PeerIdentity, writeHello } from './hello.js';
 import { type LaneFigures, LaneWriter } from './lane-writer.js';
 import { channelOptions, type TransportLimits } from './limits.js';
+import { withoutAddressAsServerName } from './server-name.js';
 import { tapSocket } from './socket-tap.js';
 import type { DialledLane, Lane, PeerAddress, TransportHandlers } from './transport.js';
 
@@ -190,7 +191,7 @@ class Connection {
   private openChannel(): Channel {
     const { address, security, limits } = this.options;
     const sockets: Socket[] = [];
-    const credentials = tapSocket(security.channelCredentials, (socket) => {
+    const credentials = tapSocket(withoutAddressAsServerName(security.channelCredentials), (socket) => {
       sockets.push(socket);
       if (this.state === 'ended') socket.destroy();
     });

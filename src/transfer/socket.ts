@@ -1,7 +1,7 @@
 /**
  * A connection to a server, plain or TLS, and the reason in words when there is none.
  */
-import { connect, type Socket } from 'node:net';
+import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { type ServerAddress, shown } from './address.js';
 
@@ -16,7 +16,7 @@ export function openSocket(address: ServerAddress): Promise<Socket> {
   const { host, port, isTls, tls } = address;
   return new Promise((resolve, reject) => {
     const socket = isTls
-      ? connectTls({ host, port, ...tls, ...(/[a-z]/i.test(host) && { servername: host }) })
+      ? connectTls({ host, port, ...tls, ...(isIP(host) === 0 && { servername: host }) })
       : connect({ host, port });
     const fail = (why: string): void => {
       socket.destroy();
