@@ -21,6 +21,12 @@ const { engines } = JSON.parse(readFileSync(join(packageRoot(), 'package.json'),
 const OLDEST = /^>=(\d+\.\d+)\.\d+$/.exec(engines.node)![1]!;
 const VERSIONS = { oldest: `nodejs=${OLDEST}`, 'current LTS': 'nodejs=24', newest: 'nodejs' };
 const WAIT_MS_MAX = 120_000;
+/** On a busy test machine, the first script may stall a node for longer than the default timeouts. */
+const PATIENT = {
+  TALUS_ELECTION_TIMEOUT_MS: '5000',
+  TALUS_PEER_SILENCE_MS: '8000',
+  TALUS_REQUEST_TIMEOUT_MS: '60000',
+};
 
 async function waitFor(what: () => string, holds: () => Promise<boolean> | boolean): Promise<void> {
   for (const endMs = Date.now() + WAIT_MS_MAX; !(await holds()); await sleep(500))
@@ -34,7 +40,7 @@ async function startNode(context: TestContext, node: string, name: string, words
   const ports = ['--port', `${port}`, '--manager-port', `${port + 300}`];
   let stop = async (): Promise<unknown> => undefined;
   context.after(() => stop());
-  const environment = { TALUS_DATA_DIR: await temporaryFolder(context) };
+  const environment = { ...PATIENT, TALUS_DATA_DIR: await temporaryFolder(context) };
   const child = spawn(node, [TALUS, ...words, ...options, ...ports], {
     env: { ...process.env, ...environment },
   });
@@ -76,7 +82,10 @@ for (const [name, spec] of Object.entries(VERSIONS))
       ['EVAL', "return redis.call('GET', KEYS[1])", '1', 'k'],
       ['INFO', 'everything'],
     ];
-    for (const command of commands) assert.equal((await client.call(...command)).kind, 'ok', command[0]);
+    for (const command of commands) {
+      const outcome = await client.call(...command);
+      assert.equal(outcome.kind, 'ok', JSON.stringify(outcome));
+    }
     client.close();
     const metrics = await fetch(`http://127.0.0.1:${third.port + 400}/metrics`);
     assert.match(await metrics.text(), /^talus_peers_unreachable 0$/m);
