@@ -17,15 +17,13 @@ export interface FollowerLag extends LaggingFollower {
 export class FollowerLags {
   private histories = new Map<NodeSlot, LogHistory>();
 
-  constructor(private readonly restless: Pick<RestlessSlots, 'take' | 'keep'>) {}
+  constructor(private readonly restless: Pick<RestlessSlots, 'keep'>) {}
 
-  /** Returns the voters that still lack an entry which the leader had at the previous sample. */
-  sample(nowMs: number): readonly FollowerLag[] {
+  /** Returns the voters that still lack an entry which the leader had at the previous sample. `active` comes from `restless`. */
+  sample(active: readonly NodeSlot[], nowMs: number): readonly FollowerLag[] {
     const previous = this.histories;
     this.histories = new Map();
-    return this.restless
-      .take()
-      .flatMap((slot) => (slot.isLeader ? this.sampleSlot(slot, previous.get(slot), nowMs) : []));
+    return active.flatMap((slot) => (slot.isLeader ? this.sampleSlot(slot, previous.get(slot), nowMs) : []));
   }
 
   private sampleSlot(slot: NodeSlot, previous: LogHistory | undefined, nowMs: number): FollowerLag[] {

@@ -14,6 +14,8 @@ import {
 import type { NodeInfo } from '../../cluster/topology.js';
 import type { Env } from '../../env.js';
 import type { Replicas } from '../replicas/replicas.js';
+import type { RestlessSlots } from '../replicas/restless-slots.js';
+import type { TopologyView } from '../world/topology.js';
 import type { NodeWorld } from '../world/world.js';
 import { type FollowerLag, FollowerLags } from './follower-lag.js';
 import { ManagerPorts } from './manager-ports.js';
@@ -27,6 +29,7 @@ export interface HealthMonitorParts extends PartitionedLeadersParts {
   readonly nodeHeartbeat: Pick<NodeHeartbeat, 'isStaying' | 'isConnected'>;
   readonly node: PartitionedLeadersParts['node'] & {
     readonly nodeId: number;
+    topology(): TopologyView;
     readonly settings: { readonly reportIntervalMs: number };
     readonly snapshots: { readonly incoming: readonly IncomingSnapshot[] };
   };
@@ -42,13 +45,15 @@ export class HealthMonitor {
   /** Time for which this process has been observing. Its own pauses do not count, because they say nothing about the peers. */
   private observedMs = 0;
   private sampledAtMs: number;
+  private readonly restless: RestlessSlots;
   private readonly followerLags: FollowerLags;
   private readonly managerPorts: ManagerPorts;
   private readonly partitionedLeaders: PartitionedLeaders;
 
   constructor(private readonly parts: HealthMonitorParts) {
     this.sampledAtMs = parts.env.monotonicMs();
-    this.followerLags = new FollowerLags(parts.replicas.newRestless());
+    this.restless = parts.replicas.newRestless();
+    this.followerLags = new FollowerLags(this.restless);
     this.managerPorts = new ManagerPorts(async (host, port) => parts.world.canConnect?.(host, port) ?? true);
     this.partitionedLeaders = new PartitionedLeaders(parts);
   }
@@ -74,9 +79,10 @@ export class HealthMonitor {
     this.sampledAtMs = nowMs;
     this.observedMs += elapsedMs;
     this.samplePeers(elapsedMs);
-    this.lags = this.followerLags.sample(this.observedMs);
+    const active = this.restless.take();
+    this.lags = this.followerLags.sample(active, this.observedMs);
     this.managerPorts.probeIfDue(this.observedMs, () => this.managerCandidates());
-    this.partitionedLeaders.check(this.unreachableNodeIds, this.observedMs);
+    this.partitionedLeaders.check(this.unreachableNodeIds, active, this.observedMs);
   }
 
   report(): NodeHealth {

@@ -4,18 +4,17 @@
  */
 import type { Forwarder } from '../routing/forwarder.js';
 import type { Leaders } from '../routing/leaders.js';
-import type { TopologyView } from '../world/topology.js';
+import type { NodeSlot } from '../world/node-slot.js';
 
-/** Groups that are asked about in one round, for each unreachable peer. The next round continues with the following ones. */
+/** Local replicas that are asked about in one round. The next round continues with the following ones. */
 const GROUPS_PER_ROUND_MAX = 16;
 /** How long an answer counts as evidence: a few rounds, so that one late answer does not make the node ready. */
 const ANSWER_VALID_MS = 3000;
 
 export interface PartitionedLeadersParts {
-  readonly leaders: Pick<Leaders, 'of' | 'learn'>;
+  readonly leaders: Pick<Leaders, 'lastGroupLedBy' | 'learn'>;
   readonly forwarder: Pick<Forwarder, 'ask'>;
   readonly node: {
-    topology(): TopologyView;
     members(groupId: number): readonly number[];
     isReachable(nodeId: number): boolean;
   };
@@ -32,32 +31,32 @@ export class PartitionedLeaders {
     return [...this.evidence.keys()].filter((nodeId) => !this.parts.node.isReachable(nodeId));
   }
 
-  /** Runs one round of questions about the given unreachable peers. */
-  check(unreachable: readonly number[], nowMs: number): void {
-    this.round++;
+  /**
+   * Runs one round of questions about the `unreachable` peers. It asks only about groups that give a reason to: those of the `active` local
+   * replicas that have no reachable leader, and those whose requests are routed to an unreachable peer.
+   */
+  check(unreachable: readonly number[], active: readonly NodeSlot[], nowMs: number): void {
     for (const [peer, { askedAtMs }] of this.evidence)
       if (!unreachable.includes(peer) || nowMs - askedAtMs > ANSWER_VALID_MS) this.evidence.delete(peer);
-    for (const peer of unreachable)
-      for (const groupId of this.groupsToAskAbout(peer)) this.ask(peer, groupId, nowMs);
+    if (unreachable.length === 0) return;
+    const { leaders } = this.parts;
+    const named = unreachable.flatMap(
+      (peer) => this.evidence.get(peer)?.groupId ?? leaders.lastGroupLedBy(peer) ?? [],
+    );
+    const local = active
+      .filter(({ leaderNodeId }) => leaderNodeId === 0 || unreachable.includes(leaderNodeId))
+      .map(({ descriptor }) => descriptor.groupId);
+    const rounds = Math.max(1, Math.ceil(local.length / GROUPS_PER_ROUND_MAX));
+    const first = (this.round++ % rounds) * GROUPS_PER_ROUND_MAX;
+    for (const groupId of new Set([...named, ...local.slice(first, first + GROUPS_PER_ROUND_MAX)]))
+      this.ask(groupId, unreachable, nowMs);
   }
 
-  private groupsToAskAbout(peer: number): readonly number[] {
-    const { node, leaders } = this.parts;
-    const known = this.evidence.get(peer);
-    if (known !== undefined) return [known.groupId];
-    const groupIds = [...node.topology().placesOn(peer)]
-      .map(({ group }) => group.groupId)
-      .filter((groupId) => (leaders.of(groupId)?.nodeId ?? peer) === peer);
-    const rounds = Math.max(1, Math.ceil(groupIds.length / GROUPS_PER_ROUND_MAX));
-    const first = (this.round % rounds) * GROUPS_PER_ROUND_MAX;
-    return groupIds.slice(first, first + GROUPS_PER_ROUND_MAX);
-  }
-
-  private ask(peer: number, groupId: number, askedAtMs: number): void {
+  private ask(groupId: number, unreachable: readonly number[], askedAtMs: number): void {
     const { node, leaders, forwarder } = this.parts;
     for (const witness of node.members(groupId).filter((nodeId) => node.isReachable(nodeId)))
       forwarder.ask(witness, groupId, (leader) => {
-        if (leader.nodeId === peer) this.evidence.set(peer, { groupId, askedAtMs });
+        if (unreachable.includes(leader.nodeId)) this.evidence.set(leader.nodeId, { groupId, askedAtMs });
         else if (leader.nodeId !== 0) leaders.learn(groupId, leader);
       });
   }

@@ -26,6 +26,8 @@ interface Known {
 export class Leaders {
   private readonly known = new Map<number, Known>();
   private readonly waiting = new Map<number, Set<() => void>>();
+  /** For each node, the group that it was most recently reported to lead. */
+  private readonly lastLed = new Map<number, number>();
   private asker: Timer | undefined;
   private askedAtMs = -Infinity;
   private round = 0;
@@ -40,6 +42,12 @@ export class Leaders {
     return leader?.nodeId === 0 ? undefined : leader;
   }
 
+  /** The group that a node was most recently reported to lead, if that is still believed. */
+  lastGroupLedBy(nodeId: number): number | undefined {
+    const groupId = this.lastLed.get(nodeId);
+    return groupId !== undefined && this.of(groupId)?.nodeId === nodeId ? groupId : undefined;
+  }
+
   /** Records a report of a group's leader. One of an older term is ignored, unless an expired "no leader" is all that is known. */
   learn(groupId: number, leader: Leadership): void {
     const before = this.known.get(groupId);
@@ -49,6 +57,7 @@ export class Leaders {
     const { nodeId, term } = leader;
     this.known.set(groupId, { leader: { nodeId, term }, sinceMs: this.env.monotonicMs() });
     if (leader.nodeId === 0) return;
+    this.lastLed.set(nodeId, groupId);
     const waiting = this.waiting.get(groupId);
     this.waiting.delete(groupId);
     for (const wake of waiting ?? []) wake();
