@@ -105,6 +105,8 @@ export interface AdminCluster {
   readonly risks?: readonly AdminRisk[];
   readonly pmVersion?: string;
   readonly settling?: boolean;
+  /** The address of the PM that answered, if it leads. */
+  readonly leaderAddress?: string;
 }
 
 export interface AdminRisk {

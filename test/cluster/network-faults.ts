@@ -99,9 +99,10 @@ export function assertTruthful(blocks: readonly Block[], { nodes, manager }: Sig
     assert.equal(metrics.get('talus_ready'), Number(isReady));
     assert.equal(metrics.get('talus_peers_unreachable'), 2 - linked.length, `peers of node ${nodeId}`);
     assert.equal(metrics.get('talus_manager_ports_unreachable'), blockedManagers.length);
-    // A node that hears of no leading manager opens a session with any that it reaches, its own included.
-    if (manager === undefined || linked.length === 0) continue;
+    if (manager === undefined) continue;
     const hasSession = canConnect(blocks, 'manager', nodeId, manager.nodeId);
+    // A node that reaches no other node at all opens a session with its own manager.
+    if (!hasSession && linked.length === 0) continue;
     assert.equal(metrics.get('talus_placement_up'), Number(hasSession), `session of node ${nodeId}`);
   }
   if (manager === undefined) return;

@@ -5,6 +5,7 @@ import { nodeMetrics } from '../../src/node/ops/metrics.js';
 import { nodeConfigSchema, settingsOf } from '../../src/node/world/config.js';
 import { History } from '../../src/pm/board/history.js';
 import { overviewOf } from '../../src/pm/board/overview.js';
+import { LeaderSearch } from '../../src/pm/health/leader-search.js';
 import type { Manager } from '../../src/pm/manager.js';
 import { healthOf } from '../../src/pm/services/health.js';
 import { clusterView } from '../../src/pm/services/views.js';
@@ -133,6 +134,19 @@ export class FirewalledCluster {
         : dialer.dialAgain(to, attempt);
     placement.isCut = (nodeId, { address }) =>
       !canConnect(this.blocks, 'manager', nodeId, nodeIdOf(address.split(':')[0]!));
+    const managers = this.world.carried!.living();
+    for (const { life, leadership, manager, machine } of managers) {
+      const ask = async (address: string) => {
+        const asked = managers.find((one) => one.address === address)!;
+        if (!canConnect(this.blocks, 'manager', machine.nodeId, asked.machine.nodeId))
+          throw new Error('blocked');
+        return {
+          clusterId: asked.manager.state().cluster.clusterId,
+          leaderAddress: asked.leadership.leadingAddress ?? '',
+        };
+      };
+      new LeaderSearch({ env: life, leadership, catalog: manager.catalog, ask });
+    }
     for (const { node, nodeId } of machines) {
       node!['world'].canConnect = async (host) => canConnect(this.blocks, 'manager', nodeId, nodeIdOf(host));
       const transport = node!['transport']!;
