@@ -26,6 +26,8 @@ export class Leadership {
   private held: StoreCompare | undefined;
   private begun = false;
   private knownLeader: string | undefined;
+  /** The leader that other managers have named while the store names none (health/leader-search.ts). */
+  private foundLeader: string | undefined;
   private timer: Timer | undefined;
 
   constructor(private readonly options: LeadershipOptions) {
@@ -37,6 +39,7 @@ export class Leadership {
         invariant(this.held === undefined, 'elected while leading', { held: this.held, fence });
         env.log.info('this PM leads', { address });
         this.held = fence;
+        this.foundLeader = undefined;
         void this.begin(fence);
       },
       onLost: (why) => {
@@ -47,6 +50,7 @@ export class Leadership {
       },
       onLeader: (candidate) => {
         this.knownLeader = candidate;
+        if (this.knowsLeader) this.foundLeader = undefined;
         options.onChange();
       },
     });
@@ -64,8 +68,25 @@ export class Leadership {
 
   /** Address of the leading PM, if it is another one. */
   get otherLeader(): string | undefined {
-    const isOther = this.held === undefined && this.knownLeader !== this.options.address;
-    return isOther ? this.knownLeader : undefined;
+    if (this.held !== undefined) return undefined;
+    return this.knowsLeader ? this.knownLeader : this.foundLeader;
+  }
+
+  /** Whether the store has elected this PM, or names another one. */
+  get knowsLeader(): boolean {
+    return this.held !== undefined || (this.knownLeader ?? this.options.address) !== this.options.address;
+  }
+
+  /** This PM's address while it leads. */
+  get leadingAddress(): string | undefined {
+    return this.isLeading ? this.options.address : undefined;
+  }
+
+  setFoundLeader(address: string | undefined): void {
+    const other = address === this.options.address ? undefined : address;
+    if (this.knowsLeader || other === this.foundLeader) return;
+    this.foundLeader = other;
+    this.options.onChange();
   }
 
   /** Why the metadata can't be changed now; undefined if it can, here or at the leading PM. */

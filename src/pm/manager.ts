@@ -73,6 +73,8 @@ export interface ManagerOptions extends PasswordHashing {
   readonly trouble?: () => string | undefined;
   /** The address of the leading PM, if that is another one. */
   readonly otherLeader?: () => string | undefined;
+  /** This PM's address while it leads. */
+  readonly leadingAddress?: () => string | undefined;
   /** Asks the PM at an address about its cluster. */
   readonly askPm?: (address: string) => Promise<AdminCluster>;
   /** Sends this PM's address to a node that has no session here. */
@@ -173,6 +175,10 @@ export class Manager {
   /** True while this PM has just begun to lead and not all nodes have reported to it yet. */
   get isSettling(): boolean {
     return !this.metadata.isHeard;
+  }
+
+  get leadingAddress(): string | undefined {
+    return this.options.leadingAddress?.();
   }
 
   /** The cluster's risks for operators, the worst first. */

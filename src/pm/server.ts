@@ -24,6 +24,7 @@ import type { tellPmAddress } from '../rpc/topology-service.js';
 import { type BoardSite, boardSite } from './board/site.js';
 import type { PmConfig } from './config.js';
 import { verifyHandler } from './consistency/verify-call.js';
+import { askForLeader, LeaderSearch } from './health/leader-search.js';
 import { type HomeService, homeHandlers, settingsOf } from './home/service.js';
 import { Leadership } from './leader.js';
 import { Manager, type ManagerOptions } from './manager.js';
@@ -112,12 +113,17 @@ export async function startPmServer(config: ServerSettings, parts: PmParts): Pro
     },
   );
   site.httpPort = http.port;
+  const ask = (other: string) => askForLeader(other, security, parts.env);
+  const search = new LeaderSearch({ env: parts.env, leadership, catalog: manager.catalog, ask });
   return {
     manager,
     leadership,
     port,
     httpPort: http.port,
-    close: () => stop({ server, listener }, http, health, calls, { manager, leadership, parts }),
+    close: () => {
+      search.close();
+      return stop({ server, listener }, http, health, calls, { manager, leadership, parts });
+    },
   };
 }
 
@@ -146,6 +152,7 @@ function joinManager(
     growth: growthLimits(config),
     trouble: () => joined.leadership?.trouble,
     otherLeader: () => joined.leadership?.otherLeader,
+    leadingAddress: () => joined.leadership?.leadingAddress,
     askPm: (address) => clusterAt(address, security, env),
     ...(sendAddress && {
       sendAddress: ({ host, peerPort }: NodeInfo, { clusterId, epoch }: ClusterRecord) =>

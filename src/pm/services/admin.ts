@@ -31,6 +31,7 @@ function clusterOf(manager: Manager, slotsMax: number): AdminCluster {
   return {
     ...clusterView(manager.state(), nodeRegistry, manager.risks(), slotsMax, growth),
     ...{ pmVersion: packageVersion(), settling: manager.isSettling },
+    leaderAddress: manager.leadingAddress ?? '',
   };
 }
 
