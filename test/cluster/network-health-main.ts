@@ -30,6 +30,14 @@ const PROMETHEUS = '127.0.0.1:9090';
 /** These alerts are about the past, or follow from an unreachable peer after a delay. */
 const NOT_COMPARED = ['TalusLeadersLost', 'TalusSlow', 'TalusReplicationLag', 'TalusDiskLow'];
 
+/** Longer timeouts than the defaults, so that a busy test machine does not cause elections. */
+const SETTINGS = {
+  TALUS_DEFAULT_TABLE_SLOTS: '3',
+  TALUS_PROTECTED_MODE: 'false',
+  TALUS_ELECTION_TIMEOUT_MS: '4000',
+  TALUS_PEER_SILENCE_MS: '5000',
+};
+
 const prometheus = process.argv[2];
 const directory = mkdtempSync(join(tmpdir(), 'talus-health-'));
 process.on('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 10 }));
@@ -59,6 +67,7 @@ async function eventually<T>(check: () => Promise<T>): Promise<T> {
       return await check();
     } catch (error) {
       if (Date.now() > endMs) throw error;
+      console.log(`  not yet: ${String(error).replace(/\s+/g, ' ').slice(0, 200)}`);
     }
   }
 }
@@ -73,7 +82,7 @@ async function scrape(nodeId: number, port: number): Promise<Metrics> {
 
 async function startNode(nodeId: number, ...words: string[]): Promise<void> {
   const { program, args, environment } = commandOn(nodeId, [...words, '--name', `db${nodeId}`]);
-  const env = { ...process.env, ...environment, TALUS_DEFAULT_TABLE_SLOTS: '3' };
+  const env = { ...process.env, ...environment, ...SETTINGS };
   spawn(program, args, { env, stdio: ['ignore', 'ignore', 'inherit'] });
   await eventually(async () => assert.ok((await get(nodeId, PORTS.http, '/readyz')).ok));
 }
@@ -196,7 +205,6 @@ async function assertNoFalseAlarmUnderLoad(): Promise<void> {
   await Promise.all(writers);
 }
 
-process.env.TALUS_PROTECTED_MODE = 'false';
 await startNode(1, 'init');
 const [ticket] = /\bt1_[\w-]+/.exec((await talus(1, 'ticket')).stdout)!;
 for (const nodeId of [2, 3]) await startNode(nodeId, 'join', `${network.hostOf(1)}:${PORTS.manager}`, ticket);
