@@ -34,7 +34,8 @@ export class Candidate {
 
   /** Sends the requests. Departs at once when the own vote decides. */
   begin(): Departure | undefined {
-    this.votes.set(this.state.id, true);
+    const { id, log, configuration, voteGuard } = this.state;
+    if (voteGuard?.allows(log, configuration) !== false) this.votes.set(id, true);
     const departure = this.tally();
     if (departure === undefined) this.ask();
     return departure;

@@ -6,7 +6,7 @@
  * that it speaks of are saved; at most one such reply a stretch of log is on its way to the disk. It sleeps, waiting for no
  * time-out, only when its leader said so and nothing is left to save, commit or apply; any other message wakes it.
  */
-import { type Index, type MemberId, type Message, NOBODY } from './message.js';
+import { type Index, type MemberId, type Message, NOBODY, type Term } from './message.js';
 import { ForwardedReads } from './read.js';
 import type { Departure, State } from './state.js';
 
@@ -117,7 +117,9 @@ export class Follower {
       this.askForSnapshot(message.from);
       return;
     }
+    if (this.reportConflict(message.previousIndex, message.previousTerm)) return;
     if (message.previousIndex < log.commitIndex) {
+      if (message.entries.some(({ index, term }) => this.reportConflict(index, term))) return;
       // All up to commit is known to match: a late message, or a leader that is still finding out.
       this.accept(message.from, log.commitIndex);
       return;
@@ -132,6 +134,13 @@ export class Follower {
     log.commitTo(Math.min(message.commit, verified));
     log.checkOneConfigurationPending();
     this.accept(message.from, verified);
+  }
+
+  /** Returns true, and reports it in the next Ready, if the leader's entry proves that the leader lacks committed entries. */
+  private reportConflict(index: Index, term: Term): boolean {
+    const isConflict = this.state.log.contradictsCommitted(index, term);
+    if (isConflict) this.state.outbox.conflictIndex = index;
+    return isConflict;
   }
 
   /** True when applying is far behind. The follower then doesn't answer, so that the leader's window fills and it asks again later. */
@@ -197,9 +206,16 @@ export class Follower {
     if (message.commit > state.log.lastIndex) state.outbox.forgottenIndex = message.commit;
     state.log.commitTo(Math.min(message.commit, state.log.lastIndex));
     state.leasePromise.give(message.from, state.nowMs);
+    if (state.voteGuard !== undefined && this.hasCaughtUp(message.commit)) state.voteGuard = undefined;
     this.sleeps = message.sleep && this.isIdleAt(message.commit);
     const { readRound, sentAtMs } = message;
     state.send(message.from, { kind: 'heartbeatReply', readRound, sentAtMs, asleep: this.sleeps });
+  }
+
+  /** A durable, committed entry of the leader's own term follows everything that earlier leaders committed. */
+  private hasCaughtUp(commit: Index): boolean {
+    const { log, term } = this.state;
+    return commit <= log.savedIndex && log.term(commit) === term;
   }
 
   /** Whether everything up to the leader's last entry is here, durable and applied. */
@@ -212,6 +228,7 @@ export class Follower {
   private snapshot(message: From<'snapshot'>): void {
     const { log } = this.state;
     const { index, term } = message.mark;
+    if (this.reportConflict(index, term)) return;
     if (index > log.commitIndex && log.matches(index, term)) log.commitTo(index);
     if (index <= log.commitIndex) this.accept(message.from, log.commitIndex);
   }

@@ -97,6 +97,12 @@ export class RaftLog {
     return this.term(index) === term;
   }
 
+  /** Whether a log that has an entry of `term` at `index` must lack some of the entries that are committed here. Terms never fall along a log. */
+  contradictsCommitted(index: Index, term: Term): boolean {
+    if (index > this.commitIndex) return term < this.term(this.commitIndex)!;
+    return index < this.compactedIndex ? term > this.compactedTerm : term !== this.term(index);
+  }
+
   /** Raft's freshness: last term first, then length. */
   isUpToDate(lastIndex: Index, lastTerm: Term): boolean {
     const own = this.lastTerm;

@@ -14,6 +14,7 @@ export class Outbox {
   snapshotsWanted: MemberId[] = [];
   /** See Ready. */
   forgottenIndex: Index = 0;
+  conflictIndex: Index = 0;
 
   get isEmpty(): boolean {
     return (
@@ -22,22 +23,24 @@ export class Outbox {
       this.reads.length === 0 &&
       this.loads.length === 0 &&
       this.snapshotsWanted.length === 0 &&
-      this.forgottenIndex === 0
+      this.forgottenIndex === 0 &&
+      this.conflictIndex === 0
     );
   }
 
   /** Takes everything out. */
   take(): Pick<
     Outbox,
-    'messages' | 'messagesAfterSave' | 'reads' | 'loads' | 'snapshotsWanted' | 'forgottenIndex'
+    'messages' | 'messagesAfterSave' | 'reads' | 'loads' | 'snapshotsWanted' | 'forgottenIndex' | 'conflictIndex'
   > {
-    const { messages, messagesAfterSave, reads, loads, snapshotsWanted, forgottenIndex } = this;
+    const { messages, messagesAfterSave, reads, loads, snapshotsWanted, forgottenIndex, conflictIndex } = this;
     this.messages = [];
     this.messagesAfterSave = [];
     this.reads = [];
     this.loads = [];
     this.snapshotsWanted = [];
     this.forgottenIndex = 0;
-    return { messages, messagesAfterSave, reads, loads, snapshotsWanted, forgottenIndex };
+    this.conflictIndex = 0;
+    return { messages, messagesAfterSave, reads, loads, snapshotsWanted, forgottenIndex, conflictIndex };
   }
 }

@@ -38,6 +38,7 @@ import { Shown } from './shown.js';
 import { answerStale } from './stale.js';
 import { type Departure, State } from './state.js';
 import { answerVote, refuseVote } from './vote.js';
+import { VoteGuard } from './vote-guard.js';
 
 type VoteRequest = Extract<Message, { kind: 'vote' | 'preVote' }>;
 
@@ -149,9 +150,20 @@ export class Raft implements RaftCore {
     this.depart({ kind: 'campaign', stage: 'preVote', transfer: false });
   }
 
+  /** True while this member's vote is restricted (vote-guard.ts). */
+  get isVoteGuarded(): boolean {
+    return this.state.voteGuard !== undefined;
+  }
+
+  /** Called when the disk may have been rolled back. A leader, or a follower that sleeps, has nothing to catch up with. */
+  guardVote(): void {
+    if (this.role.kind !== 'leader' && !this.role.asleep) this.state.voteGuard ??= new VoteGuard(this.state.id);
+  }
+
   goOnAlone(nowMs: number): void {
     this.state.observe(nowMs);
     if (this.kind === 'leader' || !countsAlone(this.state)) return;
+    this.state.voteGuard = undefined;
     this.depart({ kind: 'campaign', stage: 'vote', transfer: false });
     if (this.role.kind === 'leader') this.role.appendConfiguration(aloneStep(this.state.id));
   }
@@ -164,7 +176,7 @@ export class Raft implements RaftCore {
     if (status === undefined && !hasRecords && !log.hasCommitted && outbox.isEmpty) return undefined;
     this.sequence++;
     const entries = log.takeUnsaved(this.sequence);
-    const { messages, messagesAfterSave, reads, loads, snapshotsWanted, forgottenIndex } = outbox.take();
+    const { messages, messagesAfterSave, reads, loads, snapshotsWanted, forgottenIndex, conflictIndex } = outbox.take();
     const committed = log.takeCommitted();
     const committedConfiguration = committed.some(({ kind }) => kind === 'configuration');
     const brings = { entries: entries.length > 0, messagesAfterSave, committedConfiguration };
@@ -181,6 +193,7 @@ export class Raft implements RaftCore {
       loads,
       snapshotsWanted,
       forgottenIndex,
+      conflictIndex,
       status,
     };
   }
@@ -292,6 +305,7 @@ export class Raft implements RaftCore {
   /** Answers a request for a vote. A promise to the leader comes before everything, the term included: else one member could depose it again and again. */
   private stepVoteRequest(message: VoteRequest): void {
     const { state } = this;
+    state.voteGuard?.record(message.from, message);
     if (this.role.asleep && message.term >= state.term && this.wokenBy(message)) return;
     if (!message.transfer && this.hasPromised(message.from)) {
       if (message.kind === 'preVote' || message.term < state.term) refuseVote(state, message);
@@ -302,7 +316,8 @@ export class Raft implements RaftCore {
       return;
     }
     if (message.kind === 'vote' && message.term > state.term) this.follow(message.term, NOBODY);
-    if (answerVote(state, message)) state.restartElectionTimer();
+    if (state.voteGuard?.allows(message, state.configuration) === false) refuseVote(state, message);
+    else if (answerVote(state, message)) state.restartElectionTimer();
     else if (this.knowsBetter(message)) this.depart({ kind: 'campaign', stage: 'preVote', transfer: false });
   }
 
@@ -366,6 +381,7 @@ export class Raft implements RaftCore {
       case 'campaign':
         return this.runFor(departure.stage, departure.transfer);
       case 'lead':
+        this.state.voteGuard = undefined;
         this.role = new Leader(this.state, departure.transfer);
         this.depart(this.role.tick());
         return undefined;

@@ -112,6 +112,11 @@ export interface Ready {
    * member must stop, and do nothing else that this Ready holds. 0: this has not happened.
    */
   readonly forgottenIndex: Index;
+  /**
+   * The leader's entry at this index contradicts what this member knows to be committed, so committed entries were lost in an election. The member
+   * must stop and keep its log, and do nothing else that this Ready holds. 0: this has not happened.
+   */
+  readonly conflictIndex: Index;
   /** Present when the leader, the term or the own role changed. */
   readonly status: RaftStatus | undefined;
 }

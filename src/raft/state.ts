@@ -20,6 +20,7 @@ import {
 } from './message.js';
 import { Outbox } from './outbox.js';
 import type { RaftOptions, RaftSettings } from './ready.js';
+import type { VoteGuard } from './vote-guard.js';
 
 type WithoutEnvelope<M> = M extends Message ? Omit<M, 'from' | 'to' | 'term'> : never;
 /** A message before it has an envelope. */
@@ -58,6 +59,8 @@ export class State {
   electionDueMs = 0;
   /** Until this time a missing heartbeat proves nothing: some member is known to stand still. */
   lenientUntilMs = 0;
+  /** Set while the log may lack entries that this member has acknowledged. */
+  voteGuard: VoteGuard | undefined;
   private readonly first: boolean;
   /** Until this time the member asks for pre-votes more often. Where there is a leader, that costs only the messages. */
   private readonly eagerUntilMs: number;
