@@ -31,6 +31,7 @@ import { Freezer } from './checkpoint/freezer.js';
 import type { StoredState } from './checkpoint/states.js';
 import {
   forgotten,
+  lostCommits,
   initialConfiguration,
   nodeOf,
   type ReplicaDescriptor,
@@ -406,6 +407,7 @@ export class Slot<R>
   /** Handles a Ready in the order of raft/ready.ts: messages now, then records, then what depends on them once they are saved. */
   private handle(ready: Ready, batch: SaveBatch): void {
     if (ready.forgottenIndex > 0) return this.fatal(forgotten(ready.forgottenIndex, this.status));
+    if (ready.conflictIndex > 0) return this.fatal(lostCommits(ready.conflictIndex, this.status));
     for (const message of ready.messages) this.peers.send(this, message);
     const records = recordsOf(ready, this.replicaId);
     const last = ready.entries.at(-1);

@@ -6,6 +6,7 @@
  */
 import { ByteReader, ByteWriter, FormatError, ofHalves, small } from '../../bytes.js';
 import type { Configuration, Index, MemberId } from '../../raft/message.js';
+import { lostCommitsReason } from '../../cluster/lost-commits.js';
 import { DamageError } from '../../storage/damage.js';
 import { decodeList } from './lists.js';
 
@@ -52,6 +53,11 @@ export function forgotten(
 ): DamageError {
   const what = `the leader of term ${term} has seen entry ${acknowledged} acknowledged here`;
   return new DamageError(`${what}, the log ends at ${lastIndex}`);
+}
+
+/** The error for a replica whose leader lacks entries that the replica knows to be committed. */
+export function lostCommits(index: Index, { commitIndex, term }: { commitIndex: Index; term: number }): DamageError {
+  return new DamageError(lostCommitsReason(index, commitIndex, term));
 }
 
 /** The configuration before the group's first entry. */
