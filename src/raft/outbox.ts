@@ -31,9 +31,16 @@ export class Outbox {
   /** Takes everything out. */
   take(): Pick<
     Outbox,
-    'messages' | 'messagesAfterSave' | 'reads' | 'loads' | 'snapshotsWanted' | 'forgottenIndex' | 'conflictIndex'
+    | 'messages'
+    | 'messagesAfterSave'
+    | 'reads'
+    | 'loads'
+    | 'snapshotsWanted'
+    | 'forgottenIndex'
+    | 'conflictIndex'
   > {
-    const { messages, messagesAfterSave, reads, loads, snapshotsWanted, forgottenIndex, conflictIndex } = this;
+    const { messages, messagesAfterSave, reads, loads, snapshotsWanted, forgottenIndex, conflictIndex } =
+      this;
     this.messages = [];
     this.messagesAfterSave = [];
     this.reads = [];

@@ -157,7 +157,8 @@ export class Raft implements RaftCore {
 
   /** Called when the disk may have been rolled back. A leader, or a follower that sleeps, has nothing to catch up with. */
   guardVote(): void {
-    if (this.role.kind !== 'leader' && !this.role.asleep) this.state.voteGuard ??= new VoteGuard(this.state.id);
+    if (this.role.kind !== 'leader' && !this.role.asleep)
+      this.state.voteGuard ??= new VoteGuard(this.state.id);
   }
 
   goOnAlone(nowMs: number): void {
@@ -176,7 +177,8 @@ export class Raft implements RaftCore {
     if (status === undefined && !hasRecords && !log.hasCommitted && outbox.isEmpty) return undefined;
     this.sequence++;
     const entries = log.takeUnsaved(this.sequence);
-    const { messages, messagesAfterSave, reads, loads, snapshotsWanted, forgottenIndex, conflictIndex } = outbox.take();
+    const { messages, messagesAfterSave, reads, loads, snapshotsWanted, forgottenIndex, conflictIndex } =
+      outbox.take();
     const committed = log.takeCommitted();
     const committedConfiguration = committed.some(({ kind }) => kind === 'configuration');
     const brings = { entries: entries.length > 0, messagesAfterSave, committedConfiguration };

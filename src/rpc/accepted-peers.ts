@@ -6,6 +6,7 @@
  * that arrives late can't revive it.
  */
 import { type ServerDuplexStream, status } from '@grpc/grpc-js';
+import type { Boot } from '../cluster/topology.js';
 import type { Env } from '../env.js';
 import type { KnownBoots } from './boots.js';
 import type { Security } from './credentials.js';
@@ -20,6 +21,7 @@ import {
 } from './hello.js';
 import { type LaneFigures, LaneWriter } from './lane-writer.js';
 import type { TransportLimits } from './limits.js';
+import { formatRunMark, type RunMarks } from './run-marks.js';
 import type { AnswerLane, Lane, NodeId, TransportHandlers } from './transport.js';
 
 export type PeerCall = ServerDuplexStream<Frames, Frames>;
@@ -30,6 +32,9 @@ export interface AcceptedPeersOptions {
   readonly security: Security;
   readonly limits: TransportLimits;
   readonly boots: KnownBoots;
+  readonly runMarks: RunMarks | undefined;
+  /** Called with the Hello of each new connection, before any of its frames. */
+  readonly greeted: (hello: Hello) => void;
   readonly handlers: () => TransportHandlers;
   readonly figures: LaneFigures;
 }
@@ -80,6 +85,16 @@ export class AcceptedPeers {
     return this.connections.get(to)?.unsentBytes(lane) ?? 0;
   }
 
+  /** The start of the peer's process, if it has a live connection here. */
+  connectedBoot(nodeId: NodeId): Boot | undefined {
+    const connection = this.connections.get(nodeId);
+    return connection?.isLive ? connection.hello.boot : undefined;
+  }
+
+  sendRunMark(): void {
+    for (const connection of this.connections.values()) connection.sendRunMark();
+  }
+
   /** Ends the connections of nodes that are removed from the cluster. They get the reason when they call again. */
   drop(removed: readonly NodeId[]): void {
     for (const nodeId of removed)
@@ -107,6 +122,7 @@ export class AcceptedPeers {
     current?.end('replaced by a newer connection', status.ABORTED);
     const connection = new AcceptedConnection(this.options, hello);
     this.connections.set(hello.nodeId, connection);
+    this.options.greeted(hello);
     return connection;
   }
 
@@ -124,7 +140,7 @@ export class AcceptedPeers {
 
 class AcceptedConnection {
   private readonly options: AcceptedPeersOptions;
-  private readonly hello: Hello;
+  readonly hello: Hello;
   private readonly calls = new Map<PeerMethodName, PeerCall>();
   private readonly lanes = new Map<AnswerLane, LaneWriter>();
   private live = true;
@@ -154,6 +170,21 @@ class AcceptedConnection {
     call.on('end', () => this.end('ended by the peer', status.CANCELLED));
     call.on('cancelled', () => this.end('broken', status.CANCELLED));
     call.sendMetadata(answerHello(this.options.identity, this.hello));
+    if (method === 'Control') this.sendRunMark();
+  }
+
+  /** Only peers that announce their address know run marks. A mark is skipped while the stream is blocked: the next one supersedes it. */
+  sendRunMark(): void {
+    const mark = this.options.runMarks?.own;
+    const call = this.calls.get('Control');
+    if (
+      mark === undefined ||
+      call === undefined ||
+      this.hello.location === undefined ||
+      call.writableNeedDrain
+    )
+      return;
+    call.write([Buffer.from(formatRunMark(mark))]);
   }
 
   send(lane: AnswerLane, message: Buffer): boolean {

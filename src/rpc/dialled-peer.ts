@@ -1,5 +1,6 @@
 /**
- * This node's connection to one peer: dialled, kept, and dialled again with bounded back-off.
+ * This node's connection to one peer: dialled, kept, and dialled again with bounded back-off. If the peer has several possible addresses, they
+ * are tried in turn. A host name is resolved before the connect deadline starts.
  *
  * One connection is two channels (control, bulk) and four streams (Control, BinlogSync, Forward, Snapshot) that open and close together: it is up
  * when the peer has sent its Hello on all four, and down as soon as one of them ends. A new attempt has new channels, so that grpc-js' own back-off
@@ -11,13 +12,16 @@
 import type { Socket } from 'node:net';
 import { Client, type ClientDuplexStream, type ServiceError, status } from '@grpc/grpc-js';
 import type { Env, Timer } from '../env.js';
+import { isSameAddress } from './address-book.js';
 import type { KnownBoots } from './boots.js';
 import { hostPort, type Security } from './credentials.js';
 import { type Frames, type PeerMethodName, peerMethods } from './frames.js';
-import { type ConnectionId, checkAnswer, type PeerIdentity, writeHello } from './hello.js';
+import { type ConnectionId, checkAnswer, type Hello, type PeerIdentity, writeHello } from './hello.js';
+import { grpcTarget, type HostNames, hostNameIn } from './host-names.js';
 import { type LaneFigures, LaneWriter } from './lane-writer.js';
 import { channelOptions, type TransportLimits } from './limits.js';
 import { withoutAddressAsServerName } from './server-name.js';
+import { parseRunMark, type RunMarks } from './run-marks.js';
 import { tapSocket } from './socket-tap.js';
 import type { DialledLane, Lane, PeerAddress, TransportHandlers } from './transport.js';
 
@@ -26,8 +30,11 @@ export interface DialledPeerOptions {
   readonly identity: PeerIdentity;
   readonly security: Security;
   readonly limits: TransportLimits;
-  readonly address: PeerAddress;
   readonly boots: KnownBoots;
+  readonly hostNames: Pick<HostNames, 'resolve'>;
+  readonly runMarks: RunMarks | undefined;
+  /** Called with the peer's Hello when the connection is up. */
+  readonly greeted: (hello: Hello) => void;
   /** Called when the peer knows a later start of this node: the process runs on an older copy of the node's folder. */
   readonly outdated: (why: string) => void;
   /** Hands out the id of the next connection. */
@@ -37,7 +44,9 @@ export interface DialledPeerOptions {
 }
 
 export class DialledPeer {
-  readonly address: PeerAddress;
+  /** The address of the current or next attempt. */
+  private address: PeerAddress;
+  private candidates: readonly PeerAddress[];
   private readonly options: DialledPeerOptions;
   private connection: Connection | undefined;
   private retry: Timer | undefined;
@@ -45,10 +54,26 @@ export class DialledPeer {
   private lastFailure = '';
   private closed = false;
 
-  constructor(options: DialledPeerOptions) {
+  /** `candidates` must not be empty. */
+  constructor(options: DialledPeerOptions, candidates: readonly PeerAddress[]) {
     this.options = options;
-    this.address = options.address;
+    this.candidates = candidates;
+    this.address = candidates[0]!;
     this.dial();
+  }
+
+  get isUp(): boolean {
+    return this.connection?.isUp === true;
+  }
+
+  /** Adopts new candidates if the current attempt or connection can go on. Returns false if the peer has to be dialed anew. */
+  adopt(candidates: readonly PeerAddress[]): boolean {
+    const isKnown = (address: PeerAddress): boolean =>
+      this.candidates.some((known) => isSameAddress(known, address));
+    if (!candidates.some((address) => isSameAddress(address, this.address))) return false;
+    if (!this.isUp && !isKnown(candidates[0]!)) return false;
+    this.candidates = candidates;
+    return true;
   }
 
   send(lane: DialledLane, message: Buffer): boolean {
@@ -70,28 +95,46 @@ export class DialledPeer {
   }
 
   private dial(): void {
-    const connection: Connection = new Connection(this.options, {
-      onUp: () => this.up(),
+    const name = hostNameIn(this.at);
+    if (name === undefined) return this.connect();
+    this.options.hostNames.resolve(name).then(
+      () => this.connect(),
+      (why: Error) => this.failed(false, `cannot resolve ${name}: ${why.message}`),
+    );
+  }
+
+  private connect(): void {
+    if (this.closed) return;
+    const connection: Connection = new Connection(this.options, this.address, {
+      onUp: (hello) => this.up(hello),
       onEnd: (wasUp, why) => this.ended(connection, wasUp, why),
     });
     this.connection = connection;
   }
 
-  private up(): void {
+  private up(hello: Hello): void {
     this.failures = 0;
     this.lastFailure = '';
     this.options.env.log.info('peer is up', { peer: this.address.nodeId, at: this.at });
     this.options.handlers().onUp(this.address.nodeId);
+    this.options.greeted(hello);
   }
 
   private ended(connection: Connection, wasUp: boolean, why: string): void {
-    if (this.closed || connection !== this.connection) return;
+    if (connection !== this.connection) return;
     this.connection = undefined;
+    this.failed(wasUp, why);
+  }
+
+  private failed(wasUp: boolean, why: string): void {
+    if (this.closed) return;
+    const position = this.candidates.findIndex((address) => isSameAddress(address, this.address));
     // Logged once for each reason: a peer that stays away is dialled once a second, for ever.
-    if (wasUp || why !== this.lastFailure) {
+    if (wasUp || (position === 0 && why !== this.lastFailure)) {
       this.options.env.log.warn('peer is down', { peer: this.address.nodeId, at: this.at, why });
     }
-    this.lastFailure = why;
+    if (position === 0) this.lastFailure = why;
+    this.address = this.candidates[wasUp ? 0 : (position + 1) % this.candidates.length]!;
     this.retry = this.options.env.after(this.nextDelayMs(), () => this.dial());
     if (wasUp) this.options.handlers().onDown(this.address.nodeId);
   }
@@ -104,13 +147,14 @@ export class DialledPeer {
     return delayMs * (0.5 + this.options.env.random.float() / 2);
   }
 
-  private get at(): string {
+  /** `host:port` of the current or next attempt. */
+  get at(): string {
     return hostPort(this.address.host, this.address.port);
   }
 }
 
 interface ConnectionEvents {
-  onUp(): void;
+  onUp(hello: Hello): void;
   /** Called once. `wasUp`: onUp has run before. */
   onEnd(wasUp: boolean, why: string): void;
 }
@@ -127,6 +171,7 @@ interface Channel {
 /** One attempt and, if it succeeds, one connection. It is never used again. */
 class Connection {
   private readonly options: DialledPeerOptions;
+  private readonly address: PeerAddress;
   private readonly events: ConnectionEvents;
   private readonly channels: readonly Channel[];
   private readonly lanes: Readonly<Record<DialledLane, LaneWriter>>;
@@ -134,8 +179,9 @@ class Connection {
   private answersMissing: number;
   private state: 'connecting' | 'up' | 'ended' = 'connecting';
 
-  constructor(options: DialledPeerOptions, events: ConnectionEvents) {
+  constructor(options: DialledPeerOptions, address: PeerAddress, events: ConnectionEvents) {
     this.options = options;
+    this.address = address;
     this.events = events;
     const id = options.nextConnection();
     const control = this.openChannel();
@@ -153,6 +199,10 @@ class Connection {
       snapshot: this.lane('snapshot', snapshotStream),
     };
     this.deadline = options.env.after(options.limits.connectTimeoutMs, () => this.fail('no answer in time'));
+  }
+
+  get isUp(): boolean {
+    return this.state === 'up';
   }
 
   send(lane: DialledLane, message: Buffer): boolean {
@@ -189,26 +239,32 @@ class Connection {
   }
 
   private openChannel(): Channel {
-    const { address, security, limits } = this.options;
+    const { security, limits } = this.options;
+    const { address } = this;
     const sockets: Socket[] = [];
     const credentials = tapSocket(withoutAddressAsServerName(security.channelCredentials), (socket) => {
       sockets.push(socket);
       if (this.state === 'ended') socket.destroy();
     });
-    const client = new Client(hostPort(address.host, address.port), credentials, channelOptions(limits));
+    const client = new Client(
+      grpcTarget(hostPort(address.host, address.port)),
+      credentials,
+      channelOptions(limits),
+    );
     return { client, sockets, streams: [] };
   }
 
   private open(channel: Channel, name: PeerMethodName, id: ConnectionId, answers?: Lane): PeerStream {
-    const { identity, security, address, boots } = this.options;
+    const { identity, security, boots, runMarks } = this.options;
+    const { nodeId } = this.address;
     const { path, requestSerialize, responseDeserialize } = peerMethods[name];
-    const hello = writeHello(security.callMetadata(), identity, id, address.nodeId);
+    const hello = writeHello(security.callMetadata(), identity, id, nodeId, runMarks?.lastSeen(nodeId));
     const stream = channel.client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, hello);
     channel.streams.push(stream);
     stream.on('metadata', (metadata) => {
-      const fault = checkAnswer(metadata, identity, address.nodeId, boots);
-      if (fault === undefined) this.answered();
-      else this.fail(fault);
+      const answer = checkAnswer(metadata, identity, nodeId, boots);
+      if (typeof answer === 'string') this.fail(answer);
+      else this.answered(answer);
     });
     stream.on('data', (frames: Frames) => this.received(frames, answers));
     stream.on('error', (error: ServiceError) => {
@@ -227,20 +283,28 @@ class Connection {
     return new LaneWriter({ gather, sink, messageBytesMax, unsentBytesMax: unsentBytesMax[lane], figures });
   }
 
-  private answered(): void {
+  private answered(hello: Hello): void {
     if (this.state !== 'connecting' || --this.answersMissing > 0) return;
     this.state = 'up';
     this.deadline.cancel();
-    this.events.onUp();
+    this.events.onUp(hello);
   }
 
   private received(frames: Frames, lane: Lane | undefined): void {
-    if (lane === undefined) return;
+    if (lane === undefined) return this.receivedRunMarks(frames);
     const handlers = this.options.handlers();
     for (const frame of frames) {
       // A handler may close the transport between two frames of one message.
       if (this.state !== 'up') return;
-      handlers.onMessage(this.options.address.nodeId, lane, frame);
+      handlers.onMessage(this.address.nodeId, lane, frame);
+    }
+  }
+
+  private receivedRunMarks(frames: Frames): void {
+    for (const frame of frames) {
+      const mark = parseRunMark(frame.toString());
+      if (mark !== undefined && this.state !== 'ended')
+        this.options.runMarks?.noteSeen(this.address.nodeId, mark);
     }
   }
 }

@@ -11,17 +11,21 @@
  *   belong to another process. The sender has given that request up by then, so it must use request ids that none of its later connections or
  *   processes uses again.
  * - Peers that dial this node are recognized by their Hello (cluster, token), not by `setPeers`: they may have a newer topology.
+ * - A peer is dialed at the address that it announces in its Hello, if that is newer than the one given to `setPeers`.
  * - A full control lane breaks the connection instead of dropping messages.
  */
 import type { Env } from '../env.js';
 import { AcceptedPeers, type PeerCall } from './accepted-peers.js';
+import { AddressBook } from './address-book.js';
 import { KnownBoots } from './boots.js';
 import type { Security } from './credentials.js';
-import { DialledPeer } from './dialled-peer.js';
+import { DialledPeer, type DialledPeerOptions } from './dialled-peer.js';
 import type { PeerMethodName } from './frames.js';
-import type { ConnectionId, PeerIdentity } from './hello.js';
+import type { ConnectionId, Hello, PeerIdentity } from './hello.js';
+import { type HostNames, hostNames } from './host-names.js';
 import type { LaneFigures } from './lane-writer.js';
 import { defaultLimits, type TransportLimits } from './limits.js';
+import type { RunMarks } from './run-marks.js';
 import {
   isAnswer,
   type Lane,
@@ -38,6 +42,9 @@ export interface GrpcTransportOptions {
   readonly limits?: Partial<TransportLimits>;
   /** Called when a peer proves that this node's data folder is an older copy: the node must stop. */
   readonly outdated?: (why: string) => void;
+  readonly book?: AddressBook;
+  readonly runMarks?: RunMarks;
+  readonly hostNames?: Pick<HostNames, 'resolve'>;
 }
 
 export class GrpcTransport implements PeerTransport {
@@ -50,12 +57,18 @@ export class GrpcTransport implements PeerTransport {
   /** A random name of this process, as later ones may have the same node id. */
   private readonly boot: string;
   private connections = 0;
-  private readonly boots = new KnownBoots();
+  private readonly boots = new KnownBoots((nodeId) => this.accepted.connectedBoot(nodeId));
+  private readonly book: AddressBook;
+  /** The peers to dial, each with its address in the topology. */
+  private wanted = new Map<NodeId, PeerAddress | undefined>();
   private closed = false;
 
   constructor(options: GrpcTransportOptions) {
-    const { env, identity, security } = options;
+    const { env, identity, security, runMarks } = options;
     this.options = options;
+    this.book = options.book ?? new AddressBook();
+    this.book.onChange = (nodeId) => this.redial(nodeId);
+    if (runMarks !== undefined) runMarks.onAdvance = () => this.accepted.sendRunMark();
     this.limits = { ...defaultLimits, ...options.limits };
     this.boot = `${env.random.u32().toString(16)}${env.random.u32().toString(16).padStart(8, '0')}`;
     this.accepted = new AcceptedPeers({
@@ -64,6 +77,8 @@ export class GrpcTransport implements PeerTransport {
       security,
       limits: this.limits,
       boots: this.boots,
+      runMarks,
+      greeted: (hello) => this.greeted(hello),
       handlers: () => this.handlers,
       figures: this.figures,
     });
@@ -79,21 +94,30 @@ export class GrpcTransport implements PeerTransport {
     return this.dialled.get(to)?.unsentBytes(lane) ?? 0;
   }
 
-  setPeers(peers: readonly PeerAddress[], removed: readonly NodeId[] = []): void {
+  setPeers(
+    peers: readonly PeerAddress[],
+    removed: readonly NodeId[] = [],
+    members: readonly NodeId[] = [],
+  ): void {
     if (this.closed) return;
     this.boots.setRemoved(removed);
     this.accepted.drop(removed);
-    const wanted = new Map(peers.map((peer) => [peer.nodeId, peer]));
-    wanted.delete(this.options.identity.nodeId);
-    for (const { nodeId, boot } of wanted.values()) this.boots.learn(nodeId, boot);
-    for (const [nodeId, peer] of [...this.dialled]) {
-      if (isSameAddress(peer.address, wanted.get(nodeId))) continue;
-      this.dialled.delete(nodeId);
-      peer.close();
-    }
-    for (const address of wanted.values()) {
-      if (!this.dialled.has(address.nodeId)) this.dialled.set(address.nodeId, this.dial(address));
-    }
+    for (const nodeId of removed) this.book.forget(nodeId);
+    this.wanted = new Map(members.map((nodeId) => [nodeId, undefined]));
+    for (const peer of peers) this.wanted.set(peer.nodeId, peer);
+    this.wanted.delete(this.options.identity.nodeId);
+    for (const [nodeId, stored] of this.wanted) this.boots.learn(nodeId, stored?.boot);
+    for (const nodeId of new Set([...this.dialled.keys(), ...this.wanted.keys()])) this.redial(nodeId);
+  }
+
+  /** Whether there is a connection to every peer. */
+  get areAllUp(): boolean {
+    return [...this.wanted.keys()].every((nodeId) => this.dialled.get(nodeId)?.isUp);
+  }
+
+  /** `host:port` of each peer, as it is dialed now. */
+  get dialledAddresses(): readonly string[] {
+    return [...this.dialled.values()].map(({ at }) => at);
   }
 
   /** Called by the gRPC server for each call of the peer service. */
@@ -109,28 +133,43 @@ export class GrpcTransport implements PeerTransport {
     this.accepted.close();
   }
 
-  private dial(address: PeerAddress): DialledPeer {
-    const { env, identity, security } = this.options;
-    return new DialledPeer({
+  private greeted({ nodeId, location, seen }: Hello): void {
+    if (seen !== undefined) this.options.runMarks?.checkOwn(nodeId, seen);
+    if (location !== undefined) this.book.noteGreeting(location);
+  }
+
+  /** Brings the connection to a node in line with what is known of its address. */
+  private redial(nodeId: NodeId): void {
+    if (this.closed) return;
+    const candidates = this.wanted.has(nodeId) ? this.book.candidates(nodeId, this.wanted.get(nodeId)) : [];
+    const peer = this.dialled.get(nodeId);
+    if (peer?.adopt(candidates)) return;
+    this.dialled.delete(nodeId);
+    peer?.close();
+    if (candidates.length > 0) this.dialled.set(nodeId, this.dial(candidates));
+  }
+
+  private dial(candidates: readonly PeerAddress[]): DialledPeer {
+    const { env, identity, security, runMarks } = this.options;
+    const options: DialledPeerOptions = {
       env,
       identity,
       security,
       limits: this.limits,
-      address,
       boots: this.boots,
+      hostNames: this.options.hostNames ?? hostNames,
+      runMarks,
+      greeted: (hello) => this.greeted(hello),
       outdated: (why) => this.options.outdated?.(why),
       nextConnection: () => this.nextConnection(),
       handlers: () => this.handlers,
       figures: this.figures,
-    });
+    };
+    return new DialledPeer(options, candidates);
   }
 
   private nextConnection(): ConnectionId {
     this.connections++;
     return { boot: this.boot, sequence: this.connections };
   }
-}
-
-function isSameAddress(one: PeerAddress, other: PeerAddress | undefined): boolean {
-  return other !== undefined && one.host === other.host && one.port === other.port;
 }

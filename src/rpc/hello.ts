@@ -1,12 +1,14 @@
 /**
  * The Hello names the caller and the node that it wants to reach, in the metadata of each call and of its answer. Both sides check it before a frame
  * passes. It keeps apart clusters that share a network, nodes that took over an address, versions that don't understand each other, and the
- * connections of one peer.
+ * connections of one peer. It also announces the sender's address (address-book.ts) and repeats the callee's last run mark (run-marks.ts).
  */
 import { Metadata, type StatusObject, status } from '@grpc/grpc-js';
 import type { Boot } from '../cluster/topology.js';
+import { isValidLocation, type NodeLocation } from './address-book.js';
 import type { KnownBoots } from './boots.js';
 import type { Security } from './credentials.js';
+import { formatRunMark, parseRunMark, type RunMark } from './run-marks.js';
 import type { NodeId } from './transport.js';
 
 /** Version of the peer service and its frames; a change that an older node can't read raises it. */
@@ -17,6 +19,8 @@ export interface PeerIdentity {
   readonly nodeId: NodeId;
   /** The start of the node's data folder that this process runs on. */
   readonly boot?: Boot;
+  /** Where the process listens. Absent in the Hello of an earlier version. */
+  readonly location?: NodeLocation;
 }
 
 /** Tells the connections of one node apart: `boot` names the process, `sequence` grows with each connection to a peer. */
@@ -27,6 +31,8 @@ export interface ConnectionId {
 
 export interface Hello extends PeerIdentity {
   readonly connection: ConnectionId;
+  /** The callee's last run mark that the caller has seen. */
+  readonly seen?: RunMark;
 }
 
 export type Refusal = Pick<StatusObject, 'code' | 'details'>;
@@ -38,6 +44,8 @@ const KEYS = {
   connection: 'talus-connection',
   boot: 'talus-boot',
   to: 'talus-to',
+  location: 'talus-address',
+  seen: 'talus-seen',
 } as const;
 
 /**
@@ -49,14 +57,19 @@ export function writeHello(
   identity: PeerIdentity,
   connection: ConnectionId,
   to?: NodeId,
+  seen?: RunMark,
 ): Metadata {
   metadata.set(KEYS.protocol, String(PEER_PROTOCOL_VERSION));
   metadata.set(KEYS.clusterId, identity.clusterId);
   metadata.set(KEYS.nodeId, String(identity.nodeId));
   metadata.set(KEYS.connection, `${connection.boot}.${connection.sequence}`);
-  const { boot } = identity;
+  const { boot, location } = identity;
   if (boot !== undefined) metadata.set(KEYS.boot, `${boot.number}.${boot.id}`);
   if (to !== undefined) metadata.set(KEYS.to, String(to));
+  // Headers are ASCII. A node with another host name is found through the topology only.
+  if (location !== undefined && /^[!-~]+$/.test(location.host))
+    metadata.set(KEYS.location, `${location.host} ${location.peerPort} ${location.managerPort}`);
+  if (seen !== undefined) metadata.set(KEYS.seen, formatRunMark(seen));
   return metadata;
 }
 
@@ -86,22 +99,24 @@ export function checkCaller(
   // Refuse a call that is meant for another node: it would replace the caller's live connection here. Earlier versions send no `to`.
   const to = textOf(metadata, KEYS.to);
   if (to !== '' && to !== String(identity.nodeId)) return preconditionFailed(otherNode(identity.nodeId, to));
+  const rival = boots?.rivalOf(hello.nodeId, hello.boot);
+  if (rival !== undefined) return { kind: 'refused', refusal: { code: status.UNAVAILABLE, details: rival } };
   const older = boots?.refusalOf(hello.nodeId, hello.boot);
   if (older !== undefined) return { kind: 'refused', refusal: { code: status.DATA_LOSS, details: older } };
   return { kind: 'hello', hello };
 }
 
-/** What is wrong with the answer to a call that meant `expected`; undefined when nothing is. */
+/** The Hello in the answer to a call that meant `expected`, or what is wrong with it. */
 export function checkAnswer(
   metadata: Metadata,
   identity: PeerIdentity,
   expected: NodeId,
   boots?: KnownBoots,
-): string | undefined {
+): Hello | string {
   const hello = readHello(metadata, identity);
   if (typeof hello === 'string') return hello;
   if (hello.nodeId !== expected) return otherNode(hello.nodeId, expected);
-  return boots?.refusalOf(hello.nodeId, hello.boot);
+  return boots?.rivalOf(hello.nodeId, hello.boot) ?? boots?.refusalOf(hello.nodeId, hello.boot) ?? hello;
 }
 
 function readHello(metadata: Metadata, identity: PeerIdentity): Hello | string {
@@ -116,10 +131,20 @@ function readHello(metadata: Metadata, identity: PeerIdentity): Hello | string {
   const connection = /^([0-9a-f]{1,32})\.(\d{1,15})$/.exec(textOf(metadata, KEYS.connection));
   if (!Number.isSafeInteger(nodeId) || nodeId <= 0 || connection === null) return 'malformed hello';
   const [, number, id] = /^(\d{1,15})\.([0-9a-f]{1,32})$/.exec(textOf(metadata, KEYS.boot)) ?? [];
+  const location = number === undefined ? undefined : readLocation(metadata, nodeId, Number(number));
+  const seen = parseRunMark(textOf(metadata, KEYS.seen));
   return {
     ...{ clusterId, nodeId, connection: { boot: connection[1]!, sequence: Number(connection[2]) } },
     ...(number !== undefined && { boot: { number: Number(number), id: id! } }),
+    ...(location && { location }),
+    ...(seen && { seen }),
   };
+}
+
+function readLocation(metadata: Metadata, nodeId: NodeId, bootNumber: number): NodeLocation | undefined {
+  const [host = '', peerPort, managerPort] = textOf(metadata, KEYS.location).split(' ');
+  const location = { nodeId, bootNumber, host, peerPort: Number(peerPort), managerPort: Number(managerPort) };
+  return isValidLocation(location) ? location : undefined;
 }
 
 function otherNode(here: NodeId, expected: NodeId | string): string {

@@ -8,6 +8,7 @@ import { ReflectionService } from '@grpc/reflection';
 import { HealthImplementation } from 'grpc-health-check';
 import type { Topology } from '../cluster/topology.js';
 import type { PeerCall } from './accepted-peers.js';
+import { type ExchangeHandler, serveAddresses } from './address-service.js';
 import { backupHandlers, backupService, type SlotReader } from './backup-service.js';
 import { type ContinuePass, consistencyHandlers, consistencyService } from './consistency-service.js';
 import type { Security } from './credentials.js';
@@ -30,6 +31,7 @@ export interface PeerServerOptions {
   readonly followPm?: (address: string, epoch: number) => void;
   /** Makes this node adopt a topology with a new manager's slot, for `talus pm recover` and `talus pm move`. */
   readonly beginManager?: ((topology: Topology) => Promise<void>) | undefined;
+  readonly exchangeAddresses?: ExchangeHandler;
   /** Reads slots for backups. */
   readonly slots?: SlotReader;
   /** Compares the replicas of a slot that this node leads, for `talus verify`. */
@@ -64,6 +66,7 @@ export async function startPeerServer(options: PeerServerOptions): Promise<PeerS
     server.addService(consistencyService(), consistencyHandlers(security, options.continuePass));
   if (topology !== undefined)
     server.addService(topologyService(), topologyHandlers(security, topology, followPm, beginManager));
+  if (options.exchangeAddresses !== undefined) serveAddresses(server, security, options.exchangeAddresses);
   const health = new HealthImplementation({ '': 'SERVING', [SERVICE_NAME]: 'SERVING' });
   health.addToServer(server);
   if (options.reflection) new ReflectionService(loadProto('talus/peer/v1/peer.proto')).addToServer(server);

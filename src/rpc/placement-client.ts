@@ -24,6 +24,7 @@ import { withChange } from '../cluster/topology-change.js';
 import type { Env, Timer } from '../env.js';
 import type { Security } from './credentials.js';
 import { callFailure, failureHeader, GrpcClient } from './grpc-client.js';
+import { hostNameIn, hostNames } from './host-names.js';
 import {
   type ChangeUserRequest,
   type ChangeUserResponse,
@@ -47,6 +48,8 @@ export interface PlacementClientOptions {
   readonly learnt?: () => readonly string[];
   /** Address of the leading PM, as far as the node knows: tried before the others, but not twice in a row. */
   readonly leading?: () => string | undefined;
+  /** The manager in this process, if it also listens on loopback. That keeps working when the machine loses its address. */
+  readonly ownManager?: { readonly address: string; readonly loopback: string };
   readonly security: Security;
   readonly env: Env;
   /** Random, 16 to 128 characters, on the node's disk already: the same key gets the same identity. */
@@ -60,6 +63,8 @@ export interface PlacementClientOptions {
   readonly outdated?: (why: string) => void;
   /** The node's activity since the last call, so it is called only when a report is really sent. Undefined: nothing to report. */
   readonly activity?: () => Activity | undefined;
+  /** What operators should know about a rollback of this node's disk; empty if nothing. */
+  readonly rollbackWarning?: () => string;
 }
 
 type Session = ClientDuplexStream<SessionRequest, SessionResponse>;
@@ -103,7 +108,9 @@ export class GrpcPlacementClient implements PlacementClient {
   }
 
   get sessionAddress(): string | undefined {
-    return this.isUp ? this.address : undefined;
+    if (!this.isUp) return undefined;
+    const { ownManager } = this.options;
+    return this.address === ownManager?.loopback ? ownManager.address : this.address;
   }
 
   start(handlers: PlacementHandlers): void {
@@ -136,7 +143,8 @@ export class GrpcPlacementClient implements PlacementClient {
    * A session with a PM that has older metadata is ended: that PM has missed a move or a recovery.
    */
   follow(address: string, epoch = 0): void {
-    if (this.closed || (this.isUp && (address === this.address || epoch <= this.topology!.epoch))) return;
+    if (this.closed || (this.isUp && (address === this.sessionAddress || epoch <= this.topology!.epoch)))
+      return;
     if (this.movedTo !== address) this.options.env.log.info('PM says where it is', { address });
     this.movedTo = address;
     if (this.isUp) this.fail(this.address, new Error(`the PM at ${address} has newer metadata`));
@@ -182,6 +190,10 @@ export class GrpcPlacementClient implements PlacementClient {
     const channel = new GrpcClient(this.service, address, this.options.security);
     this.channel = channel;
     try {
+      // A slow resolver must not use up the deadline of the call.
+      const name = hostNameIn(address);
+      if (name !== undefined) await hostNames.resolve(name);
+      if (this.channel !== channel) return;
       await this.register(channel);
       if (!this.closed && this.channel === channel) this.openSession(channel, address);
     } catch (error) {
@@ -200,7 +212,8 @@ export class GrpcPlacementClient implements PlacementClient {
     const leading = options.leading?.();
     if (leading !== undefined && leading !== this.address && isAsked(leading)) return leading;
     const moved = movedTo === undefined ? [] : [movedTo];
-    const all = [...new Set([...(options.learnt?.() ?? []), ...options.addresses, ...moved])];
+    const own = options.ownManager === undefined ? [] : [options.ownManager.loopback];
+    const all = [...new Set([...(options.learnt?.() ?? []), ...options.addresses, ...moved, ...own])];
     const addresses = all.some(isAsked) ? all.filter(isAsked) : all;
     return addresses[this.nextAddress++ % addresses.length]!;
   }
@@ -291,7 +304,8 @@ export class GrpcPlacementClient implements PlacementClient {
     const activity = this.options.activity?.();
     const { certificateEndsMs } = this.options.security;
     const report = encodeReport(this.reported.newsOf(newestReport), activity, certificateEndsMs);
-    session.write({ report }, () => {
+    const rollbackWarning = this.options.rollbackWarning?.() ?? '';
+    session.write({ report: { ...report, rollbackWarning } }, () => {
       if (this.session !== session) return;
       this.reportOnItsWay = false;
       this.sendReport();

@@ -31,8 +31,11 @@ export interface PeerTransport {
   send(to: NodeId, lane: Lane, message: Buffer): boolean;
   /** Bytes queued in a lane to this peer that the connection has not taken yet. */
   unsentBytes(to: NodeId, lane: Lane): number;
-  /** Sets the peers to keep connections with; others are closed. Replaces the former list. Messages of `removed` nodes are refused. */
-  setPeers(peers: readonly PeerAddress[], removed?: readonly NodeId[]): void;
+  /**
+   * Sets the peers to keep connections with; others are closed. Replaces the former list. Messages of `removed` nodes are refused.
+   * `members` may name further nodes, whose addresses are unknown: they are dialed once they have announced one.
+   */
+  setPeers(peers: readonly PeerAddress[], removed?: readonly NodeId[], members?: readonly NodeId[]): void;
   /** Set before the first setPeers. */
   handlers: TransportHandlers;
   close(): Promise<void>;

@@ -1,5 +1,6 @@
 /**
- * Checks before a node process changes its data folder: does the folder belong to this node, and does PM know the node by that identity?
+ * Checks before a node process changes its data folder: does the folder belong to this node, is that node running elsewhere, and does PM know
+ * the node by that identity?
  *
  * Every refusal comes before a byte is written: no log, no pid file, and the end of a torn binlog stays as it is. If PM can't be reached, only
  * the folder is checked; peers and PM get this start's number, and can refuse the node later.
@@ -7,14 +8,17 @@
 import { FEATURE_LEVEL } from '../../cluster/features.js';
 import { silentLog } from '../../env.js';
 import { refuseLiveOwner } from '../../folder-lock.js';
-import { securityOf } from '../../rpc/credentials.js';
+import { exchangeAddresses } from '../../rpc/address-service.js';
+import { cloneRejection } from '../../rpc/boots.js';
+import { hostPort, securityOf } from '../../rpc/credentials.js';
 import { placementRefusal } from '../../rpc/placement-check.js';
 import type { NodeAddress } from '../../rpc/topology-wire.js';
 import { nodeFiles } from '../../storage/node-files.js';
 import { systemEnv } from '../../system-env.js';
 import type { NodeConfig } from '../world/config.js';
-import { type FolderFacts, readDataFolder } from '../world/data-folder.js';
+import { type FolderFacts, type Identity, readDataFolder } from '../world/data-folder.js';
 import { REGISTRATION_FILE, readJson } from '../world/json-files.js';
+import { readTopology } from '../world/topology-file.js';
 
 export interface Ports {
   readonly resp: number;
@@ -58,6 +62,7 @@ export async function admitDataFolder(config: NodeConfig, address: NodeAddress):
   if (identity === undefined) return facts;
   const registration = await readJson<{ readonly key: string }>(files, REGISTRATION_FILE);
   const asker = { addresses: pm, security: securityOf(config), env: systemEnv(silentLog) };
+  await rejectClone(config, identity, asker);
   const registrationKey = registration?.key ?? '';
   // Send the feature level here too: without it the whole cluster would fall back to level 1 until the node registers.
   const asked = { registrationKey, ...identity, address, boot, featureLevel: FEATURE_LEVEL };
@@ -66,6 +71,21 @@ export async function admitDataFolder(config: NodeConfig, address: NodeAddress):
   throw new Error(
     `data-dir ${dataDir} (node id ${identity.nodeId} of cluster ${identity.clusterId}) is refused by the placement manager: ${why}`,
   );
+}
+
+/** Rejects if this node already answers at the address that it had when the directory was last written. This works without a placement manager. */
+async function rejectClone(
+  { dataDir, name }: NodeConfig,
+  { clusterId, nodeId }: Identity,
+  caller: Parameters<typeof exchangeAddresses>[1],
+): Promise<void> {
+  const topology = await readTopology(nodeFiles(dataDir));
+  const recorded = topology?.nodes.find((node) => node.nodeId === nodeId);
+  if (recorded === undefined) return;
+  const address = hostPort(recorded.host, recorded.peerPort);
+  const running = await exchangeAddresses(address, caller);
+  if (running?.clusterId === clusterId && running.nodeId === nodeId)
+    throw new Error(`data-dir ${dataDir} is rejected: ${cloneRejection(nodeId, name, address)}`);
 }
 
 /** A path that is not a folder counts as an empty one here: opening the folder reports it. */

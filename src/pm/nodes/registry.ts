@@ -55,6 +55,7 @@ interface KnownNode {
   upSinceMs: number;
   /** True once the node has reported in this session. */
   hasReported: boolean;
+  rollbackWarning?: string;
 }
 
 export class NodeRegistry {
@@ -163,6 +164,15 @@ export class NodeRegistry {
 
   mismatchesOf(nodeId: number): readonly Mismatch[] {
     return this.nodes.get(nodeId)?.report?.mismatches ?? [];
+  }
+
+  noteRollbackWarning(nodeId: number, warning: string): void {
+    this.entryOf(nodeId).rollbackWarning = warning;
+  }
+
+  /** What the node last reported about a rollback of its disk; empty if nothing. */
+  rollbackWarningOf(nodeId: number): string {
+    return this.nodes.get(nodeId)?.rollbackWarning ?? '';
   }
 
   replicaOf(nodeId: number, groupId: number): ReplicaReport | undefined {

@@ -24,6 +24,7 @@ import { KnownReplicas, type ReportNews } from '../../rpc/report-news.js';
 import { decodeUser, plainAddress, plainBoot } from '../../rpc/topology-wire.js';
 import { PmError } from '../errors.js';
 import type { Manager } from '../manager.js';
+import { type IdentifyNode, rejectClone } from '../nodes/clones.js';
 import type { NodeSession } from '../nodes/registry.js';
 import { TopologyMessages } from '../topology-messages.js';
 import { type Calls, OWN } from './calls.js';
@@ -34,6 +35,7 @@ export interface PlacementOptions {
   otherLeader(): string | undefined;
   /** The cluster that this process belongs to; empty: none yet. */
   clusterId(): string;
+  readonly identify: IdentifyNode;
   /** Called with the activity that a node reports. */
   onActivity(nodeId: number, activity: Activity): void;
 }
@@ -44,9 +46,9 @@ export function placementHandlers(options: PlacementOptions): UntypedServiceImpl
   const { manager, calls } = options;
   const topologies = new TopologyMessages();
   return {
-    Register: calls.unary('Register', { isRead: false }, (request: RegisterRequest) => {
+    Register: calls.unary('Register', { isRead: false }, async (request: RegisterRequest) => {
       if (!request.address) throw new PmError('INVALID_ARGUMENT', 'address: expected where the node listens');
-      return manager.register({
+      const registration = {
         registrationKey: request.registrationKey,
         nodeId: request.nodeId,
         clusterId: request.clusterId,
@@ -54,7 +56,9 @@ export function placementHandlers(options: PlacementOptions): UntypedServiceImpl
         ...(request.boot && { boot: plainBoot(request.boot) }),
         featureLevel: request.featureLevel || FIRST_LEVEL,
         ...(request.pmAddresses && { pmAddresses: request.pmAddresses }),
-      });
+      };
+      await rejectClone(manager.state(), registration, options.identify);
+      return manager.register(registration);
     }),
     OpenDatabase: calls.unary(
       'OpenDatabase',
@@ -134,7 +138,13 @@ class StreamSession implements NodeSession {
   private take(message: SessionRequest): void {
     if (this.ended) return;
     if (message.hello) this.hello(message.hello);
-    if (message.report) this.report(decodeReport(message.report));
+    if (message.report) {
+      this.report(decodeReport(message.report));
+      this.options.manager.nodeRegistry.noteRollbackWarning(
+        this.nodeId,
+        message.report.rollbackWarning ?? '',
+      );
+    }
     if (message.report?.activity) this.options.onActivity(this.nodeId, message.report.activity);
   }
 

@@ -1,0 +1,29 @@
+/** The risks that follow from a rolled-back disk, for `talus status`. Pure. */
+import { isLostCommits } from '../../cluster/lost-commits.js';
+import type { Risk } from '../copies/risks.js';
+import type { State } from '../model.js';
+import type { NodeRegistry } from './registry.js';
+
+type Reports = Pick<NodeRegistry, 'damagedNodeIds' | 'damageOf' | 'rollbackWarningOf'>;
+
+export function rollbackRisks(state: Pick<State, 'nodes' | 'tables'>, reports: Reports): readonly Risk[] {
+  const damaged = new Set(reports.damagedNodeIds);
+  const lost: Risk[] = [];
+  const rolledBack: Risk[] = [];
+  for (const { nodeId, name } of state.nodes) {
+    const node = `${name} (${nodeId})`;
+    const warning = reports.rollbackWarningOf(nodeId);
+    if (warning !== '') rolledBack.push({ kind: 'rolled-back', text: `${node} ${warning}` });
+    for (const table of damaged.has(nodeId) ? state.tables : []) {
+      const slots = table.groups.filter(({ groupId }) =>
+        isLostCommits(reports.damageOf(nodeId, groupId)?.why ?? ''),
+      );
+      if (slots.length === 0) continue;
+      const text =
+        `table ${table.name}: ACKNOWLEDGED WRITES WERE LOST in ${slots.length} of ${table.groups.length} slots, because a disk was rolled back. ` +
+        `${node} still has them and has stopped those replicas: save its data directory (talus binlog dump shows the writes), then replace the node`;
+      lost.push({ kind: 'lost-writes', text });
+    }
+  }
+  return [...lost, ...rolledBack];
+}
