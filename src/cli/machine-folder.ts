@@ -3,20 +3,25 @@
  * machine find them there.
  *
  *   node.yaml                settings, for `talus node --config`; people may add to them
+ *   local-address            the `advertise-host` of node.yaml, once it was seen on one of the machine's interfaces
  *   keys/node.pem            the node's key and certificate, with that of the authority
  *   keys/authority.pem       the certificate authority that all processes of the cluster trust
  *   keys/authority-key.pem   its key, which renews certificates and lets machines in
  *   keys/cluster-token
  */
-import { accessSync, constants, readFileSync } from 'node:fs';
+import { accessSync, constants, existsSync, readFileSync } from 'node:fs';
+import { isIP } from 'node:net';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
+import { parseDocument } from 'yaml';
 import type { NodeInfo, Topology } from '../cluster/topology.js';
 import { loadConfig } from '../config.js';
 import { type CertifiedKey, issueCertificate } from '../join/authority.js';
 import type { NodeConfig } from '../node/world/config.js';
 import { TOPOLOGY_FILE } from '../node/world/data-folder.js';
-import { managerAddresses, ownManagerAddress } from '../rpc/manager-addresses.js';
+import { hostPort } from '../rpc/credentials.js';
+import { isWildcard, managerAddresses, ownManagerAddress } from '../rpc/manager-addresses.js';
+import { ownCurrentAddress } from './own-address.js';
 import { writePrivately } from './settings-file.js';
 
 export interface MachineFiles {
@@ -93,7 +98,7 @@ export async function ownCluster(): Promise<OwnCluster | undefined> {
   const files = folders.map(machineFiles).find(({ own }) => isReadable(own));
   if (files === undefined) return undefined;
   const { nodeConfigSchema } = await import('../node/world/config.js');
-  const config = loadConfig(nodeConfigSchema, { file: files.settings });
+  const config = withCurrentAddress(loadConfig(nodeConfigSchema, { file: files.settings }));
   const { tlsCertFile, tlsKeyFile, tlsCaFile, clusterTokenFile } = config;
   return { pm: managersOf(config), tlsCertFile, tlsKeyFile, tlsCaFile, clusterTokenFile, files };
 }
@@ -103,6 +108,68 @@ export function managersOf(config: NodeConfig): readonly string[] {
   const { dataDir, manager, pm } = config;
   const own = manager ? [ownManagerAddress(config)] : [];
   return [...new Set([...own, ...managerAddresses(knownNodes(dataDir)), ...pm])];
+}
+
+/** The `pm` setting of a member, with `address` in front. Old entries are dropped beyond `SEEDS_MAX`. */
+export function seedsWith(address: string, { settings }: MachineFiles): readonly string[] {
+  const pm: unknown = existsSync(settings) ? parseDocument(readFileSync(settings, 'utf8')).toJS()?.pm : [];
+  const known = [pm ?? []].flat().flatMap((entry) => String(entry).split(','));
+  return [...new Set([address, ...known.map((entry) => entry.trim())])].slice(0, SEEDS_MAX);
+}
+
+const SEEDS_MAX = 8;
+const LOCAL_ADDRESS_FILE = 'local-address';
+
+/**
+ * The configuration with the address that the machine has now. Only an address that once belonged to the machine is replaced: a host name, or an
+ * address behind NAT, is the operator's choice. `machine` follows the address if it was derived from it.
+ */
+export function withCurrentAddress(config: NodeConfig): NodeConfig {
+  const { dataDir, host, advertiseHost, machine, pm } = config;
+  if (advertiseHost === undefined || !wasLocal(config, advertiseHost)) return config;
+  const nodes = knownNodes(dataDir);
+  const peers = [...pm.map((seed) => seed.replace(/^\[|\]?:\d+$/g, '')), ...nodes.map((node) => node.host)];
+  // Without a network a single node still serves its own machine. In a cluster, loopback would mislead the peers once the network is up.
+  const offline = nodes.length > 1 ? advertiseHost : '127.0.0.1';
+  const address = isWildcard(host) ? (ownCurrentAddress(advertiseHost, peers) ?? offline) : host;
+  return { ...config, advertiseHost: address, machine: machine === advertiseHost ? address : machine };
+}
+
+/** To be called at each start of a node. Returns the configuration to run with, and adds to `notes` what the log should say about it. */
+export async function detectAddress(config: NodeConfig, notes: string[]): Promise<NodeConfig> {
+  const { dataDir, advertiseHost } = config;
+  const isMachine = existsSync(machineFiles(dataDir).own);
+  if (!isMachine || advertiseHost === undefined || isIP(advertiseHost) === 0) return config;
+  const isLocal = ownCurrentAddress(advertiseHost, []) === advertiseHost;
+  if (isLocal && recordedAddress(dataDir) !== advertiseHost) {
+    // A full disk must not keep the node from starting; the next start tries again.
+    await writePrivately({ path: join(dataDir, LOCAL_ADDRESS_FILE), text: `${advertiseHost}\n` }).catch(
+      () => {},
+    );
+  }
+  const current = withCurrentAddress(config);
+  if (current.advertiseHost !== advertiseHost)
+    notes.push(
+      `the address of this machine has changed: announcing ${current.advertiseHost} instead of ${advertiseHost}`,
+    );
+  else if (!isLocal)
+    notes.push(
+      `advertise-host ${advertiseHost} is not an address of this machine: if the machine has moved, correct it in node.yaml`,
+    );
+  return current;
+}
+
+/** Earlier versions recorded nothing, but `talus init` took the address from an interface, and made it the only entry of `pm`. */
+function wasLocal({ dataDir, machine, pm, managerPort }: NodeConfig, address: string): boolean {
+  if (isIP(address) === 0) return false;
+  const recorded = recordedAddress(dataDir);
+  if (recorded !== undefined) return recorded === address;
+  return machine === address && pm.join() === hostPort(address, managerPort);
+}
+
+function recordedAddress(folder: string): string | undefined {
+  const path = join(folder, LOCAL_ADDRESS_FILE);
+  return isReadable(path) ? readFileSync(path, 'utf8').trim() : undefined;
 }
 
 /** The nodes in this node's copy of the topology, as last written whole. Empty before it has joined. */

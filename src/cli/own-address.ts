@@ -3,6 +3,7 @@
  * first that is no bridge to containers. Host names are never resolved: a machine may not know its own.
  */
 import { readFileSync } from 'node:fs';
+import { BlockList, isIP } from 'node:net';
 import { hostname, type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
 
 type Interfaces = Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>;
@@ -23,6 +24,35 @@ export function outerAddresses(interfaces: Interfaces, wayOut: string | undefine
 /** This machine's addresses, the best first. */
 export function ownAddresses(): readonly string[] {
   return outerAddresses(networkInterfaces(), defaultInterface());
+}
+
+/**
+ * The address to announce instead of `previous`: `previous` itself while an interface has it, else one of the same family, preferably in a subnet
+ * with one of the `peers`. Undefined without a network. Pure.
+ */
+export function currentAddress(
+  previous: string,
+  peers: readonly string[],
+  interfaces: Interfaces,
+  wayOut: string | undefined,
+): string | undefined {
+  const all = Object.values(interfaces).flatMap((addresses = []) => addresses);
+  if (all.some(({ address }) => address === previous)) return previous;
+  const choices = outerAddresses(interfaces, wayOut).filter((address) => isIP(address) === isIP(previous));
+  const isNearPeer = (choice: string): boolean => {
+    const prefix = all.find(({ address }) => address === choice)?.cidr?.split('/')[1];
+    if (prefix === undefined) return false;
+    const type = isIP(choice) === 4 ? 'ipv4' : 'ipv6';
+    const subnet = new BlockList();
+    subnet.addSubnet(choice, Number(prefix), type);
+    return peers.some((peer) => isIP(peer) === isIP(choice) && subnet.check(peer, type));
+  };
+  return choices.find(isNearPeer) ?? choices[0];
+}
+
+/** `currentAddress` for this machine's interfaces. */
+export function ownCurrentAddress(previous: string, peers: readonly string[]): string | undefined {
+  return currentAddress(previous, peers, networkInterfaces(), defaultInterface());
 }
 
 /** The node's name where the operator gives none. */
