@@ -22,7 +22,7 @@ import {
   planMember,
   runMachine,
 } from './machine.js';
-import { type MachineFiles, writeSecrets } from './machine-folder.js';
+import { type MachineFiles, seedsWith, writeSecrets } from './machine-folder.js';
 import { ownName } from './own-address.js';
 import type { PlannedFile } from './settings-file.js';
 
@@ -43,6 +43,7 @@ async function join(address: string, text: string, options: MachineOptions): Pro
       if (folderState !== 'empty') refuseOther(files, ticket);
       return folderState !== 'empty';
     },
+    memberSettings: (files) => ({ pm: seedsWith(managerAt(address), files) }),
     enter: (files) => enter(managerAt(address), ticket, files, options),
     screen,
   });

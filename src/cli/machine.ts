@@ -23,6 +23,7 @@ import {
   machineFiles,
   managersOf,
   secretSettings,
+  withCurrentAddress,
 } from './machine-folder.js';
 import { runNodeProcess } from './node-process.js';
 import { installService } from './service.js';
@@ -157,6 +158,8 @@ async function checkNewMachine(files: MachineFiles, options: MachineOptions): Pr
 export interface Entrance {
   /** False for a new machine. Throws for a folder that belongs to another cluster. */
   isMember(folderState: FolderState, files: MachineFiles): boolean;
+  /** Settings that the command changes on a machine that is a member already. */
+  memberSettings?(files: MachineFiles): Readonly<Record<string, unknown>>;
   /** Makes the machine a member, and plans its settings. They are written last: without them the next attempt begins here. */
   enter(files: MachineFiles, folderState: FolderState): Promise<PlannedFile>;
   /** What the operator reads once the node serves clients. */
@@ -169,16 +172,19 @@ export async function runMachine(options: MachineOptions, entrance: Entrance): P
   const folderState = folderStateOf(files);
   const isMember = entrance.isMember(folderState, files);
   if (!isMember) await checkNewMachine(files, options);
-  const file = isMember ? await planSettings(files, options) : await entrance.enter(files, folderState);
+  const file = isMember
+    ? await planSettings(files, options, entrance.memberSettings?.(files))
+    : await entrance.enter(files, folderState);
   await writePrivately(file);
   if (options.service) return installService(files);
   const notes: string[] = [];
-  const config = configIn(file, notes);
+  const stored = configIn(file, notes);
+  const config = withCurrentAddress(stored);
   const isOver = { now: false };
   void untilReady(config, isOver).then((ready) => {
     if (ready !== undefined) process.stdout.write(entrance.screen(...ready, config, files));
   });
-  await runNodeProcess(config, notes);
+  await runNodeProcess(stored, notes);
   isOver.now = true;
   process.exit(0);
 }

@@ -2,9 +2,12 @@
  * Runs a node as its configuration says: alone, or with the placement manager that it carries.
  */
 import type { NodeConfig } from '../node/world/config.js';
+import { detectAddress } from './machine-folder.js';
 
 /** Runs until SIGTERM or SIGINT. Rejects with one line when it can't start. `notes` on the configuration go into the log. */
-export async function runNodeProcess(config: NodeConfig, notes: readonly string[] = []): Promise<void> {
+export async function runNodeProcess(stored: NodeConfig, given: readonly string[] = []): Promise<void> {
+  const notes = [...given];
+  const config = await detectAddress(stored, notes);
   if (config.bootstrap && !config.manager)
     throw new Error('bootstrap: only nodes that carry the manager can found a cluster: set manager to true');
   const { runNode } = await import('../node/process.js');
