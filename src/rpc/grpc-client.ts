@@ -12,6 +12,7 @@ import {
 } from '@grpc/grpc-js';
 import type { Security } from './credentials.js';
 import { withoutAddressAsServerName } from './server-name.js';
+import { grpcTarget } from './host-names.js';
 
 /** A topology or a status of many thousand slots is a few MiB. */
 export const MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
@@ -38,7 +39,7 @@ export class GrpcClient {
     private readonly security: CallerSecurity,
   ) {
     const credentials = withoutAddressAsServerName(security.channelCredentials);
-    this.client = new Client(address, credentials, CHANNEL_OPTIONS);
+    this.client = new Client(grpcTarget(address), credentials, CHANNEL_OPTIONS);
   }
 
   /** Rejects with a ServiceError. `deadlineMs` is wall-clock time; `headers` go with the call. */
