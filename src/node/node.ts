@@ -164,6 +164,7 @@ export class Node implements SessionHost {
       nodeId: () => this.nodeId,
       topology: () => this.topologyView,
       sessionAddress: () => this.placement?.sessionAddress,
+      announcedManager: (nodeId) => world.announcedManager?.(nodeId, this.topologyView.node(nodeId)?.boot),
     });
     this.reporter = new Reporter(env, settings.reportIntervalMs, {
       ...{ replicas, engine, health: () => this.health },
@@ -233,7 +234,7 @@ export class Node implements SessionHost {
       announceBusy: (forMs) => node.sendHeartbeat(forMs),
       featureLevel: () => node.topologyView.featureLevel,
       intervalOf: (groupId) => node.topologyView.intervalOf(groupId),
-      notes,
+      ...{ notes, rollbackGuard: world.rollbackGuard },
     });
     const node: Node = new Node(
       world,
@@ -433,7 +434,8 @@ export class Node implements SessionHost {
 
   private async follow(): Promise<void> {
     const { nodes, removedNodeIds } = this.topologyView.topology;
-    this.transport?.setPeers(peersOf(nodes, this.nodeId), removedNodeIds);
+    const members = nodes.map(({ nodeId }) => nodeId);
+    this.transport?.setPeers(peersOf(nodes, this.nodeId), removedNodeIds, members);
     this.channels.topologyChanged(nodes);
     await this.replicas.follow(this.topologyView, this.nodeId);
   }

@@ -12,9 +12,9 @@ import type { Connection, RequestHandler } from '../resp/connection.js';
 import { RespServer } from '../resp/server.js';
 import { ReplyWriter } from '../resp/writer.js';
 import type { ContinuePass } from '../rpc/consistency-service.js';
+import type { ExchangeHandler } from '../rpc/address-service.js';
 import { isLoopback, type Security, securityOf } from '../rpc/credentials.js';
-import { GrpcTransport } from '../rpc/grpc-transport.js';
-import { carriedManagers } from '../rpc/manager-addresses.js';
+import type { GrpcTransport } from '../rpc/grpc-transport.js';
 import type { OpsHttp } from '../rpc/ops-http.js';
 import { type PeerServer, startPeerServer } from '../rpc/peer-service.js';
 import { GrpcPlacementClient } from '../rpc/placement-client.js';
@@ -45,11 +45,11 @@ import { ActivityReader } from './ops/activity.js';
 import { diskFigures } from './ops/disk-figures.js';
 import { startNodeHttp } from './ops/http.js';
 import { nodeView } from './ops/node-view.js';
+import { Presence } from './presence.js';
 import { ledSlotsOf } from './replicas/slot-reader.js';
 import { slownessBy } from './slowness.js';
 import { requireFreeEngine, requirePorts } from './start-checks.js';
 import { type NodeConfig, settingsOf } from './world/config.js';
-import { raiseBoot } from './world/data-folder.js';
 import { registrationKey } from './world/json-files.js';
 import { openingBytes, openTablesMax, transportLimits, writeBufferBytes } from './world/memory-bounds.js';
 import { nodeMemoryBytes, queueBytesMax } from './world/memory-defaults.js';
@@ -71,6 +71,7 @@ export interface ManagerCarrier {
   clusterId(): string;
   topology(): Topology;
   isReachable(nodeId: number): boolean;
+  readonly exchangeAddresses: ExchangeHandler;
 }
 
 /** Starts the manager; resolves when its ports are open. */
@@ -140,7 +141,7 @@ class NodeProcess {
   private placement: GrpcPlacementClient | undefined;
   /** The placement manager, if it runs inside this node. */
   private manager: Awaited<ReturnType<StartManager>> | undefined;
-  private boot!: Boot;
+  private presence!: Presence;
   private activity!: ActivityReader;
   private readonly startedAtMs: number;
   private readonly own = ownProcess();
@@ -189,7 +190,8 @@ class NodeProcess {
     ] as const) {
       this.servers.push(await this.listen(port, kind, tls));
     }
-    this.boot = await raiseBoot(nodeFiles(config.dataDir), last, env.random);
+    const late = { node: () => this.node, placement: () => this.placement };
+    this.presence = await Presence.begin({ config, env, security: this.security, ...late }, last);
     const settings = settingsOf(config);
     const snapshot = {
       ...settings.snapshot,
@@ -237,6 +239,7 @@ class NodeProcess {
     await stopped;
     await this.manager?.close();
     await this.node.close();
+    await this.presence.close();
     await this.peers?.close();
     await this.http?.close();
     this.endRenewals();
@@ -251,6 +254,7 @@ class NodeProcess {
       clusterId: () => node.clusterId,
       topology: () => node.publishedTopology().topology,
       isReachable: (nodeId) => nodeId === node.nodeId || node.isReachable(nodeId),
+      exchangeAddresses: this.presence.exchangeAddresses,
     };
   }
 
@@ -266,19 +270,20 @@ class NodeProcess {
         this.placement = new GrpcPlacementClient({
           addresses: config.pm,
           leading: () => (this.node as Node | undefined)?.manager.leaderAddress,
-          learnt: () => carriedManagers((this.node as Node | undefined)?.topology().known),
+          ...this.presence.placementOptions(),
           security,
           env,
           registrationKey,
           ...(identity === undefined ? {} : { identity }),
           address: addressOf(config),
-          boot: this.boot,
           outdated: (why) => this.fatal(new Error(why)),
           activity: () => this.activity.take(),
         });
         return this.placement;
       },
       canConnect: async (host, port) => (await probePort(host, port)) === undefined,
+      announcedManager: (nodeId, storedBoot) => this.presence.announcedManager(nodeId, storedBoot),
+      rollbackGuard: this.presence.rollbackGuard,
       slowness: slownessBy(this.own),
       traces: this.traces(),
       fatal: this.fatal,
@@ -316,15 +321,9 @@ class NodeProcess {
   }
 
   private async connectPeers(identity: Identity): Promise<PeerTransport> {
-    const { config, env, security } = this;
-    const outdated = (why: string): void => this.fatal(new Error(why));
-    const transport = new GrpcTransport({
-      env,
-      identity: { ...identity, boot: this.boot },
-      security,
-      limits: transportLimits(this.queueBytesMax.peerStream),
-      outdated,
-    });
+    const { config, security, presence } = this;
+    const limits = transportLimits(this.queueBytesMax.peerStream);
+    const transport = presence.connect(identity, limits, (why) => this.fatal(new Error(why)));
     this.transport = transport;
     // Peers connect while the node is still being opened, so `this.node` may be unset.
     const topology = (): Topology | undefined => (this.node as Node | undefined)?.publishedTopology().known;
@@ -335,7 +334,8 @@ class NodeProcess {
       : undefined;
     const continuePass: ContinuePass = async (request) =>
       (this.node as Node | undefined)?.checker.continuePass(request);
-    const more = { transport, topology, slots, followPm, beginManager, continuePass };
+    const { exchangeAddresses } = presence;
+    const more = { transport, topology, slots, followPm, beginManager, continuePass, exchangeAddresses };
     this.peers = await startPeerServer({ host: config.host, port: this.ports.peer, security, ...more });
     return transport;
   }

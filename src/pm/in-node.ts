@@ -7,6 +7,7 @@
 import type { MetadataSlot } from '../cluster/metadata-slot.js';
 import type { Topology } from '../cluster/topology.js';
 import type { Env } from '../env.js';
+import type { ExchangeHandler } from '../rpc/address-service.js';
 import type { Security } from '../rpc/credentials.js';
 import { ownManagerAddress } from '../rpc/manager-addresses.js';
 import type { ShownCertificate } from '../rpc/tls-beside.js';
@@ -40,6 +41,7 @@ export interface Carrier {
   /** The newest topology that the node knows. */
   topology(): Topology;
   isReachable(nodeId: number): boolean;
+  readonly exchangeAddresses: ExchangeHandler;
 }
 
 /** Rejects with a one-line Error when a port can't be opened. */
@@ -64,6 +66,7 @@ export async function startCarriedManager(settings: CarrierSettings, node: Carri
     isReachable,
     clusterId,
     pmProcess: () => (slot.groupId === undefined ? slot.leaderAddress : undefined),
+    exchangeAddresses: node.exchangeAddresses,
     httpCertificate: node.clientCertificate,
   };
   try {

@@ -38,6 +38,7 @@ import { MissingNodes } from './nodes/missing.js';
 import { hasBoot, isSameNode, knownNode, type Registration, registered } from './nodes/registration.js';
 import { NodeRegistry, type NodeSession } from './nodes/registry.js';
 import { Rivals } from './nodes/rivals.js';
+import { rollbackRisks } from './nodes/rollback-risks.js';
 import { type PasswordHashing, Passwords } from './passwords.js';
 import { Planning } from './planning.js';
 import { Growth, type GrowthLimits } from './slots/growth.js';
@@ -197,6 +198,7 @@ export class Manager {
     const health = new HealthView(this.nodeRegistry);
     return [
       ...first,
+      ...rollbackRisks(state, this.nodeRegistry),
       ...this.bootstrap.risks(state),
       ...risksOf(state, health),
       ...divergedReplicas(state, this.nodeRegistry),

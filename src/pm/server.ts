@@ -9,6 +9,7 @@ import type { managerSettings } from '../cluster/manager-settings.js';
 import type { NodeInfo } from '../cluster/topology.js';
 import type { Env } from '../env.js';
 import { hashPassword, verifyPassword } from '../password.js';
+import { type ExchangeHandler, exchangeAddresses, serveAddresses } from '../rpc/address-service.js';
 import { AdminClient } from '../rpc/admin-client.js';
 import { ADMIN_SERVICE, type AdminCluster, loadAdminProto } from '../rpc/admin-wire.js';
 import { hostPort, isLoopback, type Security } from '../rpc/credentials.js';
@@ -63,6 +64,8 @@ export interface PmParts {
   readonly pmProcess?: HomeService['pmProcess'];
   /** Sends PM's address to a node that has no session here. Absent: no node gets it. */
   readonly sendAddress?: typeof tellPmAddress;
+  /** The address service of the node that carries this PM. */
+  readonly exchangeAddresses?: ExchangeHandler;
 }
 
 export interface Pm {
@@ -100,6 +103,7 @@ export async function startPmServer(config: ServerSettings, parts: PmParts): Pro
   const { manager, leadership } = joinManager(config, parts, address);
   const health = healthOf(manager, leadership);
   const { calls, site } = addServices({ server, uncertified }, config, parts, manager, leadership);
+  if (parts.exchangeAddresses) serveAddresses(server, security, parts.exchangeAddresses);
   const httpPort = config.httpPort ?? (config.port === 0 ? 0 : port + 1);
   const more: OpsHttpOptions['more'] = (request, response) => site.http.take(request, response);
   const shown = (): ShownCertificate | undefined => parts.httpCertificate ?? security.tls;
@@ -224,7 +228,15 @@ function addServices(
     manager.nodeRegistry.noteLoads(nodeId, activity);
     site.board.noteActivity(nodeId, activity);
   };
-  const sessions = placementHandlers({ manager, calls: placement, otherLeader, clusterId, onActivity });
+  const identify = (address: string) => exchangeAddresses(address, { security, env });
+  const sessions = placementHandlers({
+    manager,
+    calls: placement,
+    otherLeader,
+    clusterId,
+    onActivity,
+    identify,
+  });
   server.addService(placementDefinition, sessions);
   const moves = new Calls({ service: moveService(), security, env, tokenRequired: true, otherLeader });
   server.addService(

@@ -87,6 +87,7 @@ export interface WireReport extends Omit<ReportNews, 'replicas'> {
   readonly damaged: readonly DamagedMember[];
   /** Missing when the node has reported it a moment ago, or is of an earlier version. */
   readonly activity?: Activity | null;
+  readonly rollbackWarning?: string;
 }
 
 interface WireReplica extends Omit<ReplicaReport, 'role' | 'configuration' | 'cutAt'> {

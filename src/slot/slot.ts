@@ -31,8 +31,8 @@ import { Freezer } from './checkpoint/freezer.js';
 import type { StoredState } from './checkpoint/states.js';
 import {
   forgotten,
-  lostCommits,
   initialConfiguration,
+  lostCommits,
   nodeOf,
   type ReplicaDescriptor,
   ringDistance,

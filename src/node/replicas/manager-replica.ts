@@ -23,6 +23,8 @@ export interface ManagerReplicaHost {
   topology(): TopologyView;
   /** Address of the manager to which this node's placement stream (rpc/placement-client.ts) is connected. */
   sessionAddress(): string | undefined;
+  /** The manager address that a node has announced itself. The topology has the old one until a leader has recorded it. */
+  announcedManager?(nodeId: number): string | undefined;
 }
 
 /** Time-out of a manager's requests to its own slot. After it the outcome of a write is unknown. */
@@ -67,15 +69,15 @@ export class ManagerReplica implements MetadataSlot {
    */
   get leaderAddress(): string | undefined {
     const { slot, groupId, host } = this;
-    if (slot !== undefined) return host.topology().managerAddress(this.leaderNodeIdOf(slot));
+    if (slot !== undefined) return this.addressOf(this.leaderNodeIdOf(slot));
     const address = host.sessionAddress();
     if (groupId === undefined) return address;
-    if (address !== undefined && address !== host.topology().managerAddress(host.nodeId())) return address;
+    if (address !== undefined && address !== this.addressOf(host.nodeId())) return address;
     const remembered = host.leaders.of(groupId);
     if (remembered?.nodeId === host.nodeId()) host.leaders.doubt(groupId, remembered);
     const leader = host.leaders.of(groupId);
     if (leader === undefined) this.ask(groupId);
-    return leader && host.topology().managerAddress(leader.nodeId);
+    return leader && this.addressOf(leader.nodeId);
   }
 
   rows(): MetadataRows | undefined {
@@ -124,6 +126,10 @@ export class ManagerReplica implements MetadataSlot {
       this.ask(groupId);
     }
     return this.named !== undefined && nowMs < this.named.untilMs ? this.named.nodeId : 0;
+  }
+
+  private addressOf(nodeId: number): string | undefined {
+    return this.host.announcedManager?.(nodeId) ?? this.host.topology().managerAddress(nodeId);
   }
 
   private get slot(): NodeSlot | undefined {

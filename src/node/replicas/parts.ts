@@ -15,6 +15,7 @@ import type { Channels } from '../channels/channels.js';
 import type { CostScope } from '../measures/command-costs.js';
 import type { Leadership } from '../routing/forwarder.js';
 import type { NodeSlot } from '../world/node-slot.js';
+import type { RollbackGuard } from '../world/rollback-guard.js';
 import type { TopologyView } from '../world/topology.js';
 import type { DamageParts } from './damaged-replicas.js';
 
@@ -40,5 +41,6 @@ export interface ReplicasParts extends DamageParts {
   readonly featureLevel: () => number;
   readonly intervalOf: TopologyView['intervalOf'];
   readonly announceBusy: (forMs: number) => void;
+  readonly rollbackGuard?: RollbackGuard | undefined;
   readonly fatal: (why: unknown) => void;
 }

@@ -95,6 +95,7 @@ export class Replicas implements LocalSlots, ReplicaHost {
     this.damaged = new DamagedReplicas(parts, this.past);
     this.reshapes = new Reshapes(parts, this);
     this.pool = parts.pool;
+    if (parts.rollbackGuard) parts.rollbackGuard.replicas = this;
     this.services = slotServices(parts, this);
     this.wakeQueue = new WakeQueue(parts.env, (slot) => this.byReplica.get(slot.replicaId) === slot);
     parts.pump.onRest = (slot) => {
@@ -402,6 +403,7 @@ export class Replicas implements LocalSlots, ReplicaHost {
     recovered: RecoveredReplica | undefined,
   ): Promise<void> {
     const slot = await openReplica(this.parts, { replicaId, descriptor, stored, recovered }, this.services);
+    this.parts.rollbackGuard?.opened(slot);
     this.byGroup.set(descriptor.groupId, slot);
     this.byReplica.set(replicaId, slot);
     this.parts.checkpointer.add(slot);

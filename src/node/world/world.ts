@@ -1,5 +1,5 @@
 /** The interfaces between a node and its environment, and to its observers. */
-import type { PlacementClient } from '../../cluster/topology.js';
+import type { Boot, PlacementClient } from '../../cluster/topology.js';
 import type { Env } from '../../env.js';
 import type { PeerTransport } from '../../rpc/transport.js';
 import type { BinlogEntry } from '../../storage/binlog/binlog.js';
@@ -7,6 +7,7 @@ import type { Engine } from '../../storage/engine/engine.js';
 import type { Files } from '../../storage/files.js';
 import type { Identity } from './data-folder.js';
 import type { NodeSlot } from './node-slot.js';
+import type { RollbackGuard } from './rollback-guard.js';
 import type { TracesWorld } from './traces.js';
 
 /** A node's environment: the five seams that the simulator replaces, and the handler of fatal errors. */
@@ -24,6 +25,9 @@ export interface NodeWorld {
   placement(registrationKey: string, identity: Identity | undefined): PlacementClient;
   /** Tests whether a TCP port of another node accepts connections. Without it, no ports are probed. */
   canConnect?(host: string, port: number): Promise<boolean>;
+  /** The manager address that a node has announced, if it is at least as new as the topology's, which has the start `storedBoot`. */
+  announcedManager?(nodeId: number, storedBoot: Boot | undefined): string | undefined;
+  readonly rollbackGuard?: RollbackGuard;
   /** Where spans of requests go; without it nothing is traced. */
   readonly traces?: TracesWorld | undefined;
   /** The factor by which lack of processor time slows the node's work (slowness.ts); 1 by default. */

@@ -6,6 +6,7 @@
  * the damaged copy may be all that is left of it.
  */
 import { desiredMembers, hasMember, INCARNATION_MAX } from '../../cluster/group-members.js';
+import { isLostCommits } from '../../cluster/lost-commits.js';
 import type { DamagedMember, GroupInfo, GroupMember } from '../../cluster/topology.js';
 import type { State } from '../model.js';
 import type { LeaderView } from '../nodes/registry.js';
@@ -41,6 +42,8 @@ function renewalOf(state: State, nodeId: number, view: RenewalView): Step | unde
     const groups = table.groups.map((group) => {
       const damaged = view.damageOf(nodeId, group.groupId);
       if (damaged === undefined || !isToBeRenewed(group, { nodeId, ...damaged }, view)) return group;
+      // Such a replica may hold the last copy of acknowledged writes.
+      if (isLostCommits(damaged.why)) return group;
       renewed++;
       return withRenewed(group, nodeId);
     });

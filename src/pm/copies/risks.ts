@@ -16,6 +16,8 @@ export interface Risk {
   readonly kind:
     | 'no-pm'
     | 'other-cluster'
+    | 'lost-writes'
+    | 'rolled-back'
     | 'no-table'
     | 'no-leader'
     | 'few-copies'

@@ -5,8 +5,8 @@
  * node it once left is another member.
  */
 import { ByteReader, ByteWriter, FormatError, ofHalves, small } from '../../bytes.js';
-import type { Configuration, Index, MemberId } from '../../raft/message.js';
 import { lostCommitsReason } from '../../cluster/lost-commits.js';
+import type { Configuration, Index, MemberId } from '../../raft/message.js';
 import { DamageError } from '../../storage/damage.js';
 import { decodeList } from './lists.js';
 
@@ -56,7 +56,10 @@ export function forgotten(
 }
 
 /** The error for a replica whose leader lacks entries that the replica knows to be committed. */
-export function lostCommits(index: Index, { commitIndex, term }: { commitIndex: Index; term: number }): DamageError {
+export function lostCommits(
+  index: Index,
+  { commitIndex, term }: { commitIndex: Index; term: number },
+): DamageError {
   return new DamageError(lostCommitsReason(index, commitIndex, term));
 }
 
