@@ -61,6 +61,8 @@ interface KnownNode {
 export class NodeRegistry {
   readonly loads = new SlotLoads();
   readonly busySlots = new BusySlots();
+  /** The rollback warning of the node that carries this PM, which may have no session here while no PM leads. Empty for other nodes. */
+  ownRollbackWarning: (nodeId: number) => string = () => '';
   private readonly lastingLoads = new LastingLoads();
   private readonly nodes = new Map<number, KnownNode>();
   /** Nodes whose last report names a damaged member. A planner needs them after each report: this set saves a scan of all nodes. */
@@ -172,7 +174,7 @@ export class NodeRegistry {
 
   /** What the node last reported about a rollback of its disk; empty if nothing. */
   rollbackWarningOf(nodeId: number): string {
-    return this.nodes.get(nodeId)?.rollbackWarning ?? '';
+    return this.ownRollbackWarning(nodeId) || (this.nodes.get(nodeId)?.rollbackWarning ?? '');
   }
 
   replicaOf(nodeId: number, groupId: number): ReplicaReport | undefined {

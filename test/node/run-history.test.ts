@@ -1,0 +1,113 @@
+/** When a data directory counts as rolled back, on real files, and how long its replicas stay guarded. */
+import assert from 'node:assert/strict';
+import { cp, mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { setTimeout } from 'node:timers/promises';
+import type { Boot } from '../../src/cluster/topology.js';
+import { silentLog } from '../../src/env.js';
+import { BOOT_FILE, raiseBoot } from '../../src/node/world/data-folder.js';
+import { readJson } from '../../src/node/world/json-files.js';
+import { RollbackGuard } from '../../src/node/world/rollback-guard.js';
+import { bootFileIdIn, RunHistory } from '../../src/node/world/run-history.js';
+import { seededRandom } from '../../src/random.js';
+import { nodeFiles } from '../../src/storage/node-files.js';
+import { Network } from '../raft/network.js';
+
+const env = { log: silentLog };
+const random = seededRandom(1);
+
+async function directory(t: TestContext): Promise<string> {
+  const parent = await mkdtemp(join(tmpdir(), 'talus-runs-'));
+  t.after(() => rm(parent, { recursive: true, force: true }));
+  await mkdir(join(parent, 'node'));
+  return join(parent, 'node');
+}
+
+async function start(dataDir: string) {
+  const files = nodeFiles(dataDir);
+  const history = await RunHistory.read(files, env);
+  const last = await readJson<Boot>(files, BOOT_FILE);
+  const isCopy = history.isUncleanCopy(last, await bootFileIdIn(dataDir));
+  await history.begin(await raiseBoot(files, last, random), await bootFileIdIn(dataDir), false);
+  const evidence: string[] = [];
+  history.onRollback = (text) => void evidence.push(text);
+  return { history, isCopy, evidence };
+}
+
+async function copy(dataDir: string, name: string): Promise<string> {
+  // File times have the resolution of the kernel's tick.
+  await setTimeout(30);
+  await cp(dataDir, `${dataDir}-${name}`, { recursive: true, preserveTimestamps: true });
+  return `${dataDir}-${name}`;
+}
+
+test('a copy of a running node is recognized; a crash, a rename and a copy after a clean stop are not', async (t) => {
+  const dataDir = await directory(t);
+  await start(dataDir);
+  assert.equal((await start(await copy(dataDir, 'running'))).isCopy, true);
+  await rename(dataDir, `${dataDir}-renamed`);
+  const { history, isCopy } = await start(`${dataDir}-renamed`);
+  assert.equal(isCopy, false);
+  await history.end();
+  assert.equal((await start(await copy(`${dataDir}-renamed`, 'stopped'))).isCopy, false);
+});
+
+test('a mark that a peer saw after the snapshot reveals the rollback, once', async (t) => {
+  const dataDir = await directory(t);
+  const { history } = await start(dataDir);
+  const before = history.own!;
+  const [sameStart, laterStart] = [await copy(dataDir, 'a'), await copy(dataDir, 'b')];
+  await history.tick(false);
+  assert.deepEqual(history.own, before, 'an idle node writes nothing');
+  await history.tick(true);
+  const restarted = await start(dataDir);
+  restarted.history.checkOwn(2, history.own!);
+  assert.deepEqual(restarted.evidence, []);
+  for (const [snapshot, seen] of [
+    [sameStart, history.own!],
+    [laterStart, restarted.history.own!],
+  ] as const) {
+    // Repeated starts raise the start number beyond the one that peers know.
+    for (let count = 0; count < 3; count++) await start(snapshot);
+    const rolledBack = await start(snapshot);
+    rolledBack.history.checkOwn(2, before);
+    assert.equal(rolledBack.evidence.length, 0);
+    for (const peer of [2, 3]) rolledBack.history.checkOwn(peer, seen);
+    assert.match(rolledBack.evidence.join(), /^node 2 has seen a later state[^,]*, tick \d\)$/);
+    await rolledBack.history.tick(false);
+    const next = await start(snapshot);
+    next.history.checkOwn(3, seen);
+    assert.deepEqual(next.evidence, []);
+  }
+});
+
+test("a peer's mark survives a restart", async (t) => {
+  const dataDir = await directory(t);
+  const { history } = await start(dataDir);
+  history.noteSeen(2, { number: 4, id: 'ab', tick: 9 });
+  await history.tick(false);
+  assert.deepEqual((await start(dataDir)).history.lastSeen(2), { number: 4, id: 'ab', tick: 9 });
+});
+
+test('the guard survives restarts until all replicas have caught up, and warns if it came too late', async (t) => {
+  const files = nodeFiles(await directory(t));
+  await (await RollbackGuard.read(files, env)).activate('evidence');
+  const guard = await RollbackGuard.read(files, env);
+  const network = new Network(3);
+  const replica = { raft: network.raft(3), leaderNodeId: 0 };
+  guard.replicas = { all: [replica] };
+  guard.opened(replica);
+  await guard.releaseIfCaughtUp();
+  assert.match(guard.warning, /may have been rolled back/);
+  network.elect(1);
+  network.advance(500);
+  await guard.releaseIfCaughtUp();
+  assert.deepEqual([guard.warning, (await RollbackGuard.read(files, env)).warning], ['', '']);
+  replica.leaderNodeId = 1;
+  await guard.activate('late evidence');
+  network.advance(500);
+  await guard.releaseIfCaughtUp();
+  assert.match(guard.warning, /acknowledged writes may be lost/);
+});

@@ -1,0 +1,54 @@
+/** The manager tells a clone from a restart, and reports what a rolled-back disk has done. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { lostCommitsReason } from '../../src/cluster/lost-commits.js';
+import { rejectClone } from '../../src/pm/nodes/clones.js';
+import { address, registrationKey, World, type WorldNode } from './world.js';
+
+test('a new start or address is rejected only while another process of the node answers', async () => {
+  const world = new World();
+  const { manager } = await world.pm();
+  const registration = (port: number, number: number, id: string) => ({
+    ...{ registrationKey: registrationKey('a'), address: address('a', port), boot: { number, id } },
+  });
+  const { clusterId, nodeId } = await world.clock.settle(manager.register(registration(7000, 1, 'aa')));
+  const original = { clusterId, nodeId, bootId: 'aa' };
+  const check = (asking: ReturnType<typeof registration>, running: typeof original | undefined) =>
+    rejectClone(manager.state(), asking, async () => running);
+  for (const clone of [
+    registration(8000, 1, 'aa'),
+    registration(8000, 2, 'bb'),
+    registration(7000, 2, 'bb'),
+  ]) {
+    await assert.rejects(check(clone, original), {
+      code: 'DATA_LOSS',
+      message: /node 1 \(a\) is already running at/,
+    });
+    for (const other of [undefined, { ...original, nodeId: 2 }, { ...original, clusterId: 'other' }])
+      await check(clone, other);
+  }
+  await check(registration(7000, 1, 'aa'), original);
+  for (const port of [7000, 8000]) await check(registration(port, 2, 'bb'), { ...original, bootId: 'bb' });
+});
+
+test('a replica with lost writes is the first risk, and is not rebuilt', async () => {
+  const world = new World();
+  const pm = await world.pm();
+  const { manager } = pm;
+  const nodes: WorldNode[] = [];
+  for (const key of ['a', 'b', 'c']) nodes.push(await world.node(pm, key));
+  await world.clock.pass(100);
+  const { cluster, tables } = manager.state();
+  const damaged = [
+    { groupId: tables[0]!.groups[0]!.groupId, incarnation: 0, why: lostCommitsReason(5, 9, 3) },
+  ];
+  for (const node of nodes)
+    manager.report({ ...node.reportOf(() => 1), ...(node === nodes[1] && { damaged }) });
+  manager.nodeRegistry.noteRollbackWarning(3, 'was rolled back');
+  await world.clock.pass(1500);
+  assert.equal(manager.state().cluster.epoch, cluster.epoch);
+  const [lost, rolledBack] = manager.risks();
+  assert.equal(lost?.kind, 'lost-writes');
+  assert.match(lost.text, /^table default: ACKNOWLEDGED WRITES WERE LOST in 1 of .* b \(2\) still has them/);
+  assert.deepEqual(rolledBack, { kind: 'rolled-back', text: 'c (3) was rolled back' });
+});

@@ -1,0 +1,64 @@
+/** The cache of host names, in virtual time, in front of a resolver that is slow, dead or healthy. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { pause } from '../../src/env.js';
+import { grpcTarget, HostNames } from '../../src/rpc/host-names.js';
+import { VirtualClock } from '../pm/virtual-env.js';
+
+function resolver() {
+  const clock = new VirtualClock();
+  const { env } = clock.env(1);
+  const dns = { delayMs: 5000, address: '10.0.0.1' as string | undefined, lookups: 0 };
+  const names = new HostNames(env, async () => {
+    dns.lookups++;
+    await pause(env, dns.delayMs);
+    if (dns.address === undefined) throw new Error('EAI_AGAIN');
+    return [dns.address];
+  });
+  /** What `resolve` has returned after `forMs`. */
+  const within = async (forMs: number): Promise<string | undefined> => {
+    let result: string | undefined;
+    void names
+      .resolve('db1')
+      .then(String, String)
+      .then((text) => {
+        result = text;
+      });
+    await clock.pass(forMs);
+    return result;
+  };
+  return { dns, within, clock };
+}
+
+test('only the first use of a name waits for a slow resolver, and callers share one lookup', async () => {
+  const { dns, within, clock } = resolver();
+  assert.equal(await within(2000), undefined);
+  assert.deepEqual([await within(3000), dns.lookups], ['10.0.0.1', 1]);
+  await clock.pass(1000);
+  dns.address = '10.0.0.2';
+  assert.equal(await within(300), '10.0.0.1');
+  await clock.pass(6000);
+  assert.equal(await within(300), '10.0.0.2');
+});
+
+test('a healthy resolver is followed at once, and the last address outlives a dead one', async () => {
+  const { dns, within } = resolver();
+  Object.assign(dns, { delayMs: 5, address: undefined });
+  assert.equal(await within(1000), 'Error: EAI_AGAIN');
+  for (const [address, expected] of [
+    ['10.0.0.1', '10.0.0.1'],
+    ['10.0.0.2', '10.0.0.2'],
+    [undefined, '10.0.0.2'],
+  ]) {
+    dns.address = address;
+    assert.equal(await within(1000), expected);
+  }
+});
+
+test('IP addresses bypass the cache', () => {
+  assert.deepEqual(['10.0.0.1:1', '[::1]:1', 'db1:1'].map(grpcTarget), [
+    '10.0.0.1:1',
+    '[::1]:1',
+    'talus-host:db1:1',
+  ]);
+});
