@@ -72,6 +72,7 @@ export interface ManagerCarrier {
   topology(): Topology;
   isReachable(nodeId: number): boolean;
   readonly exchangeAddresses: ExchangeHandler;
+  readonly rollbackWarning: (nodeId: number) => string;
 }
 
 /** Starts the manager; resolves when its ports are open. */
@@ -255,6 +256,7 @@ class NodeProcess {
       topology: () => node.publishedTopology().topology,
       isReachable: (nodeId) => nodeId === node.nodeId || node.isReachable(nodeId),
       exchangeAddresses: this.presence.exchangeAddresses,
+      rollbackWarning: (nodeId) => (nodeId === node.nodeId ? this.presence.rollbackGuard.warning : ''),
     };
   }
 

@@ -42,6 +42,8 @@ export interface Carrier {
   topology(): Topology;
   isReachable(nodeId: number): boolean;
   readonly exchangeAddresses: ExchangeHandler;
+  /** The node's warning about a rollback of its disk, if `nodeId` is its own; else empty. */
+  readonly rollbackWarning: (nodeId: number) => string;
 }
 
 /** Rejects with a one-line Error when a port can't be opened. */
@@ -70,7 +72,9 @@ export async function startCarriedManager(settings: CarrierSettings, node: Carri
     httpCertificate: node.clientCertificate,
   };
   try {
-    return await startPmServer(config, parts);
+    const pm = await startPmServer(config, parts);
+    pm.manager.nodeRegistry.ownRollbackWarning = node.rollbackWarning;
+    return pm;
   } catch (error) {
     await store.close();
     throw error;
