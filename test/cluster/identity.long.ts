@@ -1,0 +1,332 @@
+/**
+ * Identity is not an address: in a real cluster, random subsets of the nodes get new addresses and ports, are cloned, rolled back or reinstalled.
+ * After each event every node serves every acknowledged write. `TALUS_TEST_SEED` repeats a run.
+ */
+import assert from 'node:assert/strict';
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { setTimeout } from 'node:timers/promises';
+import { freePorts } from '../../jepsen-style/ports.js';
+import { waitUntil } from '../../jepsen-style/processes.js';
+import { type Outcome, RespClient } from '../../jepsen-style/resp-client.js';
+import { silentLog } from '../../src/env.js';
+import { type Random, seededRandom } from '../../src/random.js';
+import { AdminClient } from '../../src/rpc/admin-client.js';
+import type { AdminCluster } from '../../src/rpc/admin-wire.js';
+import { loadSecurity } from '../../src/rpc/credentials.js';
+import { systemEnv } from '../../src/system-env.js';
+import { run } from './processes.js';
+import { TALUS } from './talus-cluster.js';
+
+const WAIT_MS = 180_000;
+const NODES = [1, 2, 3];
+const PORTS = 6;
+const PLACES = 30;
+
+/** A loopback address and the first of `PORTS` ports. */
+interface Place {
+  readonly host: string;
+  readonly port: number;
+}
+
+class Machines {
+  private readonly places = new Map<number, Place>();
+  private readonly children = new Map<number, ChildProcess>();
+  private readonly keys: string[] = [];
+  private placesUsed = 0;
+
+  static async start(t: TestContext): Promise<Machines> {
+    const port = await freePorts(Array.from({ length: PLACES * PORTS }, (_, at) => at));
+    const machines = new Machines(await mkdtemp(join(tmpdir(), 'talus-identity-')), port);
+    t.after(async () => {
+      await machines.kill(NODES);
+      await rm(machines.folder, { recursive: true, force: true });
+    });
+    for (const node of NODES) machines.move(node);
+    for (const node of NODES) machines.start(node, NODES, '--bootstrap');
+    await machines.assertWhole();
+    return machines;
+  }
+
+  private constructor(
+    readonly folder: string,
+    private readonly firstPort: number,
+  ) {}
+
+  dataDir(node: number): string {
+    return join(this.folder, `node-${node}`);
+  }
+
+  newPlace(): Place {
+    assert.ok(++this.placesUsed <= PLACES);
+    return { host: `127.0.0.${this.placesUsed + 1}`, port: this.firstPort + (this.placesUsed - 1) * PORTS };
+  }
+
+  move(node: number): void {
+    this.places.set(node, this.newPlace());
+  }
+
+  managerAddress(node: number): string {
+    const { host, port } = this.places.get(node)!;
+    return `${host}:${port + 4}`;
+  }
+
+  args(node: number, dataDir: string, { host, port }: Place, seeds: readonly number[]): readonly string[] {
+    const ports = ['port', 'cluster-port', 'peer-port', 'http-port', 'manager-port'];
+    return [
+      ...[TALUS, 'node', '--name', `node-${node}`, '--data-dir', dataDir, '--host', host, '--manager'],
+      ...ports.flatMap((name, at) => [`--${name}`, `${port + at}`]),
+      ...['--pm', seeds.map((seed) => this.managerAddress(seed)).join(','), '--default-table-slots', '2'],
+    ];
+  }
+
+  /** The node is told the addresses of `seeds` only. */
+  start(node: number, seeds: readonly number[], ...more: readonly string[]): void {
+    const args = [...this.args(node, this.dataDir(node), this.places.get(node)!, seeds), ...more];
+    const env = { ...process.env, TALUS_STOP_WITH_STDIN: '1' };
+    this.children.set(node, spawn(process.execPath, args, { stdio: ['pipe', 'ignore', 'inherit'], env }));
+  }
+
+  async kill(nodes: readonly number[]): Promise<void> {
+    const running = nodes
+      .flatMap((node) => this.children.get(node) ?? [])
+      .filter((child) => child.kill('SIGKILL'));
+    await Promise.all(running.map((child) => once(child, 'exit')));
+  }
+
+  /** Copies a running node's directory at one point in time. With `isBlockLevel` the copy can't be told from the original by its files. */
+  async snapshot(node: number, isBlockLevel: boolean): Promise<string> {
+    const copy = `${this.dataDir(node)}-snapshot`;
+    this.children.get(node)!.kill('SIGSTOP');
+    const { code, stderr } = await run('cp', ['-a', this.dataDir(node), copy]);
+    this.children.get(node)!.kill('SIGCONT');
+    assert.equal(code, 0, stderr);
+    const runs = await runsIn(copy);
+    if (isBlockLevel)
+      await writeFile(join(copy, 'runs.json'), JSON.stringify({ ...runs, bootFileId: undefined }));
+    return copy;
+  }
+
+  async restore(node: number, snapshot: string): Promise<void> {
+    await rm(this.dataDir(node), { recursive: true });
+    await rename(snapshot, this.dataDir(node));
+  }
+
+  /** Writes until `witness` has stored a later run mark of `node` than the snapshot has. */
+  async untilSeenBeyond(snapshot: string, witness: number): Promise<void> {
+    const { nodeId } = JSON.parse(await readFile(join(snapshot, 'identity.json'), 'utf8'));
+    const { tick } = (await runsIn(snapshot)).runs.at(-1)!;
+    const isSeen = async (): Promise<boolean> => {
+      await this.call(witness, ['SET', 'noise', '1']);
+      const seen = (await runsIn(this.dataDir(witness))).peers[nodeId];
+      return seen?.id === (await runsIn(snapshot)).runs.at(-1)!.id && seen.tick > tick;
+    };
+    assert.ok(await waitUntil(isSeen, WAIT_MS, 500));
+  }
+
+  /** The outcome of the last command. */
+  async call(node: number, ...commands: readonly (readonly string[])[]): Promise<Outcome | undefined> {
+    const client = await RespClient.connect(this.places.get(node)!, 20_000).catch(() => undefined);
+    let outcome: Outcome | undefined;
+    for (const words of commands) {
+      outcome = await client?.call(...words);
+      if (outcome?.kind !== 'ok') break;
+    }
+    client?.close();
+    return outcome;
+  }
+
+  /** Writes a new key through `node`, and waits until so many followers have it. */
+  async write(node: number, followers: number): Promise<void> {
+    const key = `key-${this.keys.length}`;
+    const isWritten = async (): Promise<boolean> => {
+      const outcome = await this.call(node, ['SET', key, key], ['WAIT', `${followers}`, '5000']);
+      return (
+        outcome?.kind === 'ok' && outcome.reply.kind === 'integer' && Number(outcome.reply.value) >= followers
+      );
+    };
+    assert.ok(await waitUntil(isWritten, WAIT_MS, 500), `node-${node} takes no writes`);
+    this.keys.push(key);
+  }
+
+  async cluster(node: number): Promise<AdminCluster | undefined> {
+    const addresses = [this.managerAddress(node)];
+    const client = new AdminClient({ addresses, security: loadSecurity({}), env: systemEnv(silentLog) });
+    return client
+      .getCluster()
+      .catch(() => undefined)
+      .finally(() => client.close());
+  }
+
+  async until(node: number, holds: (cluster: AdminCluster) => boolean): Promise<void> {
+    let cluster: AdminCluster | undefined;
+    const check = async (): Promise<boolean> => {
+      cluster = await this.cluster(node);
+      return cluster !== undefined && holds(cluster);
+    };
+    assert.ok(await waitUntil(check, WAIT_MS, 500), JSON.stringify([cluster?.risks, cluster?.nodes]));
+  }
+
+  /** The manager knows each process at its current address and sees no risk, and each node serves all keys. */
+  async assertWhole(): Promise<void> {
+    const isListed = ({ nodes }: AdminCluster, node: number): boolean =>
+      nodes.some(
+        ({ alive, pid, host }) =>
+          alive && pid === this.children.get(node)!.pid && host === this.places.get(node)!.host,
+      );
+    await this.until(
+      1,
+      (cluster) => cluster.risks?.length === 0 && NODES.every((node) => isListed(cluster, node)),
+    );
+    for (const node of NODES) {
+      await this.write(node, 2);
+      const items = this.keys.map((text) => ({ kind: 'bulk', text }));
+      assert.deepEqual(await this.call(node, ['MGET', ...this.keys]), {
+        kind: 'ok',
+        reply: { kind: 'array', items },
+      });
+    }
+  }
+}
+
+interface Mark {
+  readonly id: string;
+  readonly tick: number;
+}
+
+async function runsIn(dataDir: string): Promise<{ runs: Mark[]; peers: Record<number, Mark | undefined> }> {
+  return JSON.parse(await readFile(join(dataDir, 'runs.json'), 'utf8'));
+}
+
+function shuffled<T>(items: readonly T[], random: Random): T[] {
+  return items
+    .map((item) => ({ item, rank: random.float() }))
+    .sort((a, b) => a.rank - b.rank)
+    .map(({ item }) => item);
+}
+
+/** Each event affects the first `count` nodes of `order`. */
+type Event = (machines: Machines, order: readonly number[], count: number, random: Random) => Promise<void>;
+
+const move: Event = async (machines, order, count) => {
+  const moving = order.slice(0, count);
+  await machines.kill(moving);
+  for (const node of moving) machines.move(node);
+  for (const node of moving) machines.start(node, [order[2]!]);
+};
+
+const clone: Event = async (machines, order, count, random) => {
+  for (const node of order.slice(0, count)) {
+    const copy = await machines.snapshot(node, random.float() < 0.5);
+    // Without its own old address, the clone is recognized only by the manager.
+    if (random.float() < 0.5)
+      for (const name of ['topology.json', 'topology-changes'])
+        await rm(join(copy, name), { recursive: true, force: true });
+    const { code, stderr } = await run(
+      process.execPath,
+      machines.args(node, copy, machines.newPlace(), order),
+    );
+    assert.match(stderr, /is already running at .* clone/);
+    assert.notEqual(code, 0);
+    await rm(copy, { recursive: true });
+  }
+};
+
+/** The last node keeps its disk. It is started last, so the others have time to elect a leader without it. */
+const rollBack: Event = async (machines, order, count, random) => {
+  const victims = order.slice(0, Math.min(count, 2));
+  const snapshots: string[] = [];
+  for (const node of victims)
+    snapshots.push(await machines.snapshot(node, victims.length === 1 && random.float() < 0.5));
+  if (victims.length === 1) {
+    await machines.untilSeenBeyond(snapshots[0]!, order[1]!);
+    await machines.kill([order[1]!]);
+  }
+  await machines.write(order[2]!, victims.length);
+  await machines.kill(NODES);
+  for (const [at, node] of victims.entries()) await machines.restore(node, snapshots[at]!);
+  for (const node of order.slice(0, 2)) machines.start(node, order);
+  await machines.until(order[0]!, ({ risks }) => risks?.some(({ kind }) => kind === 'rolled-back') === true);
+  await setTimeout(5000);
+  machines.start(order[2]!, order);
+};
+
+/** Only a minority may lose its disk. */
+const reinstall: Event = async (machines, [node, other], _count, random) => {
+  const name = `node-${node}`;
+  await machines.kill([node!]);
+  await rm(machines.dataDir(node!), { recursive: true });
+  if (random.float() < 0.5) machines.move(node!);
+  machines.start(node!, [other!]);
+  await machines.until(
+    other!,
+    ({ nodes }) =>
+      nodes.filter((one) => one.name === name).length === 2 &&
+      nodes.filter(({ alive }) => alive).length === 3,
+  );
+  for (const words of [
+    ['replace', name, name, '--wait'],
+    ['remove', name],
+  ]) {
+    const { code, stderr } = await run(process.execPath, [
+      TALUS,
+      'node',
+      ...words,
+      '--pm',
+      machines.managerAddress(other!),
+    ]);
+    assert.equal(code, 0, stderr);
+  }
+};
+
+test('nodes move, are cloned, rolled back and reinstalled, and no write is lost', async (t) => {
+  const seed = Number(process.env.TALUS_TEST_SEED ?? Date.now() % 100_000);
+  const random = seededRandom(seed);
+  const machines = await Machines.start(t);
+  const any = (): number => 1 + (random.u32() % 3);
+  const events: readonly (readonly [Event, number])[] = [
+    [move, 3],
+    [move, any()],
+    [clone, any()],
+    [rollBack, 1],
+    [rollBack, 2],
+    [reinstall, 1],
+  ];
+  for (const [event, count] of shuffled(events, random)) {
+    const order = shuffled(NODES, random);
+    t.diagnostic(`seed ${seed}: ${event.name} ${order.slice(0, count)}`);
+    await event(machines, order, count, random);
+    await machines.assertWhole();
+  }
+});
+
+test('a rollback that nobody could detect in time is reported, and the lost write is kept', async (t) => {
+  const machines = await Machines.start(t);
+  // Node 2 is down before the snapshot is taken, so it has seen nothing later.
+  await machines.kill([2]);
+  const snapshot = await machines.snapshot(3, true);
+  const precious = async () => (await machines.call(1, ['SET', 'precious', '42']))?.kind === 'ok';
+  assert.ok(await waitUntil(precious, WAIT_MS, 500));
+  await machines.untilSeenBeyond(snapshot, 1);
+  // The commit index reaches the disk with the next entry.
+  assert.ok(await waitUntil(precious, WAIT_MS, 500));
+  await machines.kill(NODES);
+  await machines.restore(3, snapshot);
+  for (const node of [2, 3]) machines.start(node, NODES);
+  const isLost = async () => (await machines.call(2, ['SET', 'precious', 'other', 'NX']))?.kind === 'ok';
+  assert.ok(await waitUntil(isLost, WAIT_MS, 500));
+  const reports = ({ risks = [] }: AdminCluster): boolean =>
+    risks.some(({ kind, text }) => kind === 'lost-writes' && /^table default: .* node-1 /.test(text)) &&
+    risks.some(({ kind, text }) => kind === 'rolled-back' && /^node-3 .* writes may be lost/.test(text));
+  for (let starts = 0; starts < 2; starts++) {
+    await machines.kill([1]);
+    machines.start(1, NODES);
+    await machines.until(2, (cluster) => cluster.nodes.every(({ alive }) => alive) && reports(cluster));
+  }
+  const dump = await run(process.execPath, [TALUS, 'binlog', 'dump', machines.dataDir(1)]);
+  assert.match(dump.stdout, /SET "?precious"? "?42/);
+});
