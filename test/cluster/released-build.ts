@@ -9,6 +9,7 @@ import { packageRoot } from '../../jepsen-style/processes.js';
 
 const FIRST_RELEASE = '1ff0f60';
 export const SECOND_RELEASE = '859279b';
+export const THIRD_RELEASE = '55e83d6f';
 
 export interface ReleasedBuild {
   /** Its `bin/talus.js`. */

@@ -1,0 +1,131 @@
+/**
+ * What the small data directories of released versions contain. `generate.ts` writes it with the released program, and `formats.test.ts` reads it
+ * back with the current one. Never change an existing step: the archives are not generated again.
+ */
+import { join } from 'node:path';
+import { packageRoot } from '../../../jepsen-style/processes.js';
+import type { RespClient } from '../../../jepsen-style/resp-client.js';
+
+/** The commits whose formats users may have on disk, oldest first. */
+export const RELEASES = ['1ff0f60', '859279b', '55e83d6'] as const;
+export type Release = (typeof RELEASES)[number];
+
+export const FIXTURES = join(packageRoot(), 'test', 'cluster', 'released');
+
+interface Step {
+  readonly since: Release;
+  readonly writes: readonly string[];
+  readonly reads: readonly string[];
+}
+
+const YEAR_2100 = 4102444800;
+/** Enough elements to move a collection from its key's record into pages. */
+const many = (words: (at: number) => string): string =>
+  Array.from({ length: 200 }, (_, at) => words(at)).join(' ');
+
+/** The keys begin with `p`, so that the same data can be stored in the engine and, under another prefix, only in the log. */
+function steps(p: string): readonly Step[] {
+  const step = (since: Release, writes: readonly string[], ...reads: readonly string[]): Step => ({
+    since,
+    writes,
+    reads,
+  });
+  const [first, second, third] = RELEASES;
+  return [
+    step(first, [`set ${p}text hello`, `set ${p}gone 1`, `del ${p}gone`], `get ${p}text`, `exists ${p}gone`),
+    step(
+      first,
+      [`set ${p}long ${'0123456789'.repeat(3000)}`],
+      `strlen ${p}long`,
+      `getrange ${p}long 29993 -1`,
+    ),
+    step(first, [`set ${p}expires v exat ${YEAR_2100}`], `expiretime ${p}expires`),
+    step(
+      first,
+      [`hset ${p}hash a 1`, `hset ${p}HASH ${many((at) => `f${at} v${at}`)}`],
+      `hgetall ${p}hash`,
+      `hlen ${p}HASH`,
+      `hget ${p}HASH f199`,
+    ),
+    step(
+      first,
+      [`sadd ${p}set a`, `sadd ${p}SET ${many((at) => `m${at}`)}`],
+      `smembers ${p}set`,
+      `scard ${p}SET`,
+      `sismember ${p}SET m77`,
+    ),
+    step(
+      first,
+      [`zadd ${p}zset -1.5 a`, `zadd ${p}ZSET ${many((at) => `${at / 4} m${at}`)}`],
+      `zscore ${p}zset a`,
+      `zrank ${p}ZSET m150`,
+    ),
+    step(
+      first,
+      [`rpush ${p}list a b`, `rpush ${p}LIST ${many((at) => `i${at}`)}`],
+      `lrange ${p}list 0 -1`,
+      `lrange ${p}LIST 150 151`,
+    ),
+    step(
+      second,
+      [`hset ${p}fields a 1 b 2`, `hexpireat ${p}fields ${YEAR_2100} fields 1 b`],
+      `hexpiretime ${p}fields fields 2 a b`,
+    ),
+    step(
+      second,
+      [
+        `xadd ${p}stream 1-1 n 1`,
+        `xadd ${p}stream 2-1 n 2`,
+        `xgroup create ${p}stream g 0`,
+        `xreadgroup group g anna count 1 streams ${p}stream >`,
+      ],
+      `xrange ${p}stream - +`,
+      `xpending ${p}stream g`,
+    ),
+    step(second, [`acl setuser ${p}user on nopass ~sales:* +@read`], `acl dryrun ${p}user get sales:1`),
+    step(second, ['select 3', `set ${p}other three`, 'select 0'], 'select 3', `get ${p}other`, 'select 0'),
+    step(third, [`json.set ${p}doc $ {"tags":["a",null],"n":1.5}`], `json.get ${p}doc`),
+    step(
+      third,
+      [`bf.add ${p}bloom a`, `cf.add ${p}cuckoo a`],
+      `bf.mexists ${p}bloom a b`,
+      `cf.count ${p}cuckoo a`,
+    ),
+    step(third, [`cms.initbydim ${p}cms 50 3`, `cms.incrby ${p}cms a 7`], `cms.query ${p}cms a`),
+    step(third, [`topk.reserve ${p}top 2`, `topk.add ${p}top a a b`], `topk.list ${p}top withcount`),
+    step(third, [`tdigest.create ${p}digest`, `tdigest.add ${p}digest 1 2 9`], `tdigest.max ${p}digest`),
+  ];
+}
+
+export type Part = 'engine:' | 'log:';
+
+function commands(release: Release, part: Part, kind: 'writes' | 'reads'): readonly string[] {
+  return steps(part)
+    .filter(({ since }) => RELEASES.indexOf(since) <= RELEASES.indexOf(release))
+    .flatMap((step) => step[kind]);
+}
+
+/** Returns the reply as plain JSON values. Throws on an error reply. */
+async function call(client: RespClient, command: string): Promise<unknown> {
+  const outcome = await client.call(...command.split(' '));
+  if (outcome.kind !== 'ok') throw new Error(`${command.slice(0, 60)}: ${outcome.error}`);
+  return JSON.parse(
+    JSON.stringify(outcome.reply, (_key, value) => (typeof value === 'bigint' ? `${value}` : value)),
+  );
+}
+
+export async function writeContents(client: RespClient, release: Release, part: Part): Promise<void> {
+  for (const command of commands(release, part, 'writes')) await call(client, command);
+}
+
+/** Each read with its reply. */
+export async function readContents(client: RespClient, release: Release): Promise<readonly unknown[]> {
+  const replies: unknown[] = [];
+  for (const command of [
+    ...commands(release, 'engine:', 'reads'),
+    ...commands(release, 'log:', 'reads'),
+    'dbsize',
+  ])
+    replies.push([command, await call(client, command)]);
+  return replies;
+}

@@ -1,0 +1,30 @@
+/** The data directory of each released format opens on new ports, and returns what the released version returned. */
+import assert from 'node:assert/strict';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { run } from '../processes.js';
+import { TalusCluster } from '../talus-cluster.js';
+import { FIXTURES, RELEASES, readContents } from './contents.js';
+
+for (const [at, release] of RELEASES.entries()) {
+  test(`the data directory of release ${at + 1} opens on new ports with all its data`, async (t) => {
+    const folder = await mkdtemp(join(tmpdir(), 'talus-released-'));
+    const cluster = await TalusCluster.prepare({ folder, nodes: 1 });
+    t.after(async () => {
+      await cluster.stop();
+      await rm(folder, { recursive: true, force: true });
+    });
+    const unpacked = await run('tar', ['-xzf', join(FIXTURES, `${release}.tar.gz`), '-C', folder]);
+    assert.equal(unpacked.code, 0, unpacked.stderr);
+    await cluster.launch();
+    const client = await cluster.connect();
+    const replies = await readContents(client, release).finally(() => client.close());
+    const lines = (await readFile(join(FIXTURES, `${release}.jsonl`), 'utf8')).trimEnd().split('\n');
+    assert.deepEqual(
+      replies,
+      lines.map((line) => JSON.parse(line)),
+    );
+  });
+}

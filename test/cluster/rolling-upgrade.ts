@@ -1,0 +1,75 @@
+/** What the tests of rolling upgrades share: clients that write through every node, and the replacement of one process. */
+import assert from 'node:assert/strict';
+import { signal, waitUntil } from '../../jepsen-style/processes.js';
+import type { RespClient } from '../../jepsen-style/resp-client.js';
+import type { TalusCluster } from './talus-cluster.js';
+
+export const WAIT_MS = 60_000;
+
+/** Writes to collections and counters through one node, and knows what was acknowledged. */
+export class Writer {
+  readonly members = new Set<string>();
+  readonly refused: string[] = [];
+  private stopped = false;
+  private readonly ended: Promise<void>;
+
+  constructor(
+    private readonly cluster: TalusCluster,
+    private readonly node: number,
+  ) {
+    this.ended = this.run();
+  }
+
+  async stop(): Promise<void> {
+    this.stopped = true;
+    await this.ended;
+  }
+
+  private async run(): Promise<void> {
+    for (let at = 0; !this.stopped; ) {
+      const client = await this.cluster.connect(this.node).catch(() => undefined);
+      while (client !== undefined && !this.stopped) {
+        const member = `${this.node}:${at++}`;
+        const outcome = await client.call('SADD', `seen:${at % 7}`, member);
+        if (outcome.kind === 'ok') this.members.add(member);
+        if (outcome.kind === 'fail' && outcome.error.startsWith('ERR')) this.refused.push(outcome.error);
+        if (outcome.kind === 'unknown') break;
+      }
+      client?.close();
+      await new Promise((resolve) => setTimeout(resolve, 20));
+    }
+  }
+}
+
+export async function replace(cluster: TalusCluster, name: string, program: string): Promise<void> {
+  const pid = cluster.pidOf(name);
+  signal(pid, 'SIGTERM');
+  await waitUntil(() => !cluster.processes().includes(pid), WAIT_MS);
+  cluster.startAgain(name, program);
+  if (!name.startsWith('node')) return;
+  const node = Number(name.slice('node-'.length));
+  await waitUntil(() => cluster.isReady(node), WAIT_MS);
+}
+
+/** Stops the writers, and checks that every write that was acknowledged to them is there. Closes `client`. */
+export async function assertNothingLost(writers: readonly Writer[], client: RespClient): Promise<void> {
+  for (const writer of writers) await writer.stop();
+  const found = new Set<string>();
+  for (let key = 0; key < 7; key++) {
+    const outcome = await client.call('SMEMBERS', `seen:${key}`);
+    assert.equal(outcome.kind, 'ok');
+    if (outcome.kind === 'ok' && outcome.reply.kind === 'array') {
+      for (const item of outcome.reply.items) if (item.kind === 'bulk') found.add(item.text);
+    }
+  }
+  client.close();
+  for (const writer of writers) {
+    assert.deepEqual(writer.refused, []);
+    assert.ok(writer.members.size > 100, 'little was written');
+    assert.deepEqual(
+      [...writer.members].filter((member) => !found.has(member)),
+      [],
+      'acknowledged and lost',
+    );
+  }
+}

@@ -1,0 +1,49 @@
+/** A rolling upgrade from the latest release under load, with the placement manager in the nodes and as a separate process. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { waitUntil } from '../../jepsen-style/processes.js';
+import { FEATURE_LEVEL } from '../../src/cluster/features.js';
+import { readTopology } from '../../src/node/world/topology-file.js';
+import { nodeFiles } from '../../src/storage/node-files.js';
+import { buildReleased, THIRD_RELEASE } from './released-build.js';
+import { assertNothingLost, replace, WAIT_MS, Writer } from './rolling-upgrade.js';
+import { TALUS, TalusCluster } from './talus-cluster.js';
+
+const released = buildReleased(THIRD_RELEASE);
+after(() => released?.remove());
+const skip = released === undefined && 'the released version is not in this clone';
+
+for (const isCarried of [true, false]) {
+  const manager = isCarried ? 'in the nodes' : 'as a separate process';
+  test(`the latest release is upgraded node by node, with one downgrade and the manager ${manager}`, {
+    skip,
+  }, async (t) => {
+    const { program } = released!;
+    const cluster = await TalusCluster.start({
+      program,
+      args: ['--slots', '4', ...(isCarried ? ['--manager'] : [])],
+    });
+    const writers = [1, 2, 3].map((node) => new Writer(cluster, node));
+    t.after(async () => {
+      for (const writer of writers) await writer.stop();
+      await cluster.stop();
+    });
+    const level = async () => (await readTopology(nodeFiles(join(cluster.dataDir, 'node-1'))))?.featureLevel;
+    if (!isCarried) await replace(cluster, 'pm-1', TALUS);
+    await replace(cluster, 'node-1', TALUS);
+    await replace(cluster, 'node-2', TALUS);
+    await replace(cluster, 'node-1', program);
+    await replace(cluster, 'node-1', TALUS);
+    assert.equal(await level(), 6, 'the feature level stays while one node is old');
+    await replace(cluster, 'node-3', TALUS);
+    assert.ok(
+      await waitUntil(async () => (await level()) === FEATURE_LEVEL, WAIT_MS),
+      'the feature level rises',
+    );
+    await assertNothingLost(writers, await cluster.connect(1));
+    const runs = JSON.parse(readFileSync(join(cluster.dataDir, 'node-1', 'runs.json'), 'utf8'));
+    assert.equal(runs.rolledBackIn, undefined, 'a downgrade is not mistaken for a rollback of the disk');
+  });
+}
