@@ -9,6 +9,7 @@ import type { ExchangeHandler } from '../rpc/address-service.js';
 import { hostPort, type Security } from '../rpc/credentials.js';
 import { Discovery } from '../rpc/discovery.js';
 import { GrpcTransport } from '../rpc/grpc-transport.js';
+import type { TransportLimits } from '../rpc/limits.js';
 import { carriedManagers, isWildcard, managerAddress, ownManagerAddress } from '../rpc/manager-addresses.js';
 import type { GrpcPlacementClient, PlacementClientOptions } from '../rpc/placement-client.js';
 import { nodeFiles } from '../storage/node-files.js';
@@ -63,13 +64,13 @@ export class Presence {
   readonly exchangeAddresses: ExchangeHandler = (request) => this.discovery?.handle(request);
 
   /** Creates the transport, and starts to look for peers that it can't reach. */
-  connect(identity: Identity, outdated: (why: string) => void): GrpcTransport {
+  connect(identity: Identity, limits: Partial<TransportLimits>, outdated: (why: string) => void): GrpcTransport {
     const { config, env, security, node, placement } = this.parts;
     const { boot, book } = this;
     const { host, peerPort, managerPort = 0 } = addressOf(config);
     const own = { nodeId: identity.nodeId, bootNumber: boot.number, host, peerPort, managerPort };
     const transport = new GrpcTransport({
-      ...{ env, security, outdated, book },
+      ...{ env, security, outdated, book, limits },
       identity: { ...identity, boot, location: own },
       runMarks: this.history,
     });
