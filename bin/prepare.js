@@ -1,24 +1,57 @@
-// npm runs this after `npm ci` in a checkout, before it packs one, and when somebody installs a git address; `npm start` does, too.
-// It builds. What that takes are development dependencies: after `npm ci --omit=dev` a checkout that isn't built yet borrows them for the
-// moment, in the versions of package-lock.json.
-const { existsSync, mkdtempSync, readdirSync, rmSync } = require('node:fs');
-const { execSync, spawnSync } = require('node:child_process');
+// Builds a checkout. npm runs this script after `npm ci`, before `npm pack`, when it installs from a git address, and for `npm start`.
+// A checkout without development dependencies borrows the build tools, in the versions of package-lock.json. A fresh clone first gets its
+// runtime dependencies, because the compiler needs their types. A failed build removes dist/, so that nothing incomplete is run or packed.
+const { existsSync, mkdtempSync, readdirSync, rmSync, statSync } = require('node:fs');
+const { spawnSync } = require('node:child_process');
 const { tmpdir } = require('node:os');
 const { delimiter, join } = require('node:path');
 
 const root = join(__dirname, '..');
-const compiled = join(root, 'dist', 'src');
-/** The compiler, and the bundler with what the board's page consists of. */
+const dist = join(root, 'dist');
+const compiled = join(dist, 'src');
+/** The last step of a build writes this file, so an interrupted build lacks it. */
+const lastOutput = join(dist, 'board', 'index.html');
+/** The compiler, the bundler, and the libraries that are bundled into the dashboard. */
 const TOOLS = ['typescript', 'esbuild', 'preact', 'uplot'];
+/** npm passes its options to scripts through the environment. These options override those that would misdirect a nested install. */
+const INSTALL_OPTIONS = [
+  '--no-dry-run',
+  '--no-global',
+  '--no-json',
+  '--no-audit',
+  '--no-fund',
+  '--loglevel=error',
+];
 
-if (existsSync(join(root, 'node_modules', 'typescript'))) {
-  execSync('npm run -s build', { cwd: root, stdio: 'inherit' });
-  removeOrphans();
-} else if (!existsSync(join(compiled, 'cli', 'main.js'))) {
-  buildWithBorrowedTools();
+try {
+  if (isInstalled('typescript')) buildWithInstalledTools();
+  else if (needsBuild()) buildWithBorrowedTools();
+} catch (error) {
+  console.error(`talus: the build failed: ${error.message}`);
+  process.exitCode = 1;
 }
 
-/** What was compiled from files that are gone would be packed with the rest. */
+function isInstalled(name) {
+  return existsSync(join(root, 'node_modules', name, 'package.json'));
+}
+
+function needsBuild() {
+  if (!existsSync(join(compiled, 'cli', 'main.js')) || !existsSync(lastOutput)) return true;
+  if (process.env.npm_command !== 'pack' || !existsSync(join(root, 'src'))) return false;
+  const builtAtMs = statSync(lastOutput).mtimeMs;
+  return ['src', 'board'].some((directory) =>
+    readdirSync(join(root, directory), { recursive: true }).some(
+      (name) => statSync(join(root, directory, name)).mtimeMs > builtAtMs,
+    ),
+  );
+}
+
+function buildWithInstalledTools() {
+  build([['npm', 'run', '-s', 'build']], process.env);
+  removeOrphans();
+}
+
+/** Removes the output of deleted source files, which would otherwise be packed. */
 function removeOrphans() {
   for (const name of readdirSync(compiled, { recursive: true })) {
     const source = name.replace(/\.(js|js\.map|d\.ts)$/, '.ts');
@@ -28,21 +61,36 @@ function removeOrphans() {
 
 function buildWithBorrowedTools() {
   const { packages } = require(join(root, 'package-lock.json'));
+  if (!Object.keys(packages[''].dependencies).every(isInstalled))
+    run(['npm', 'ci', '--omit=dev', '--ignore-scripts', ...INSTALL_OPTIONS], process.env);
   const tools = TOOLS.map((name) => `${name}@${packages[`node_modules/${name}`].version}`);
   const borrowed = mkdtempSync(join(tmpdir(), 'talus-tools-'));
   const modules = join(borrowed, 'node_modules');
   const path = `${join(modules, '.bin')}${delimiter}${process.env.PATH}`;
   const env = { ...process.env, PATH: path, NODE_PATH: modules };
-  const run = (cwd, command, ...words) =>
-    spawnSync(command, words, { cwd, env, stdio: 'inherit' }).status === 0;
-  if (!run(borrowed, 'npm', 'install', '--no-save', '--no-audit', '--no-fund', '--silent', ...tools)) {
-    console.error(`talus: not built, and what that takes could not be had: ${tools.join(', ')}`);
-    process.exitCode = 1;
-  } else if (
-    !run(root, 'tsc', '-p', 'tsconfig.package.json') ||
-    !run(root, 'npm', 'run', '-s', 'build:board')
-  ) {
-    process.exitCode = 1;
+  try {
+    run(['npm', 'install', '--prefix', borrowed, '--no-save', ...INSTALL_OPTIONS, ...tools], env);
+    rmSync(dist, { recursive: true, force: true });
+    const compile = ['tsc', '-p', 'tsconfig.package.json'];
+    build([compile, ['npm', 'run', '-s', 'build:board']], env);
+  } finally {
+    rmSync(borrowed, { recursive: true, force: true });
   }
-  rmSync(borrowed, { recursive: true, force: true });
+}
+
+function build(commands, env) {
+  try {
+    for (const command of commands) run(command, env);
+  } catch (error) {
+    // The compiler writes its output even when it reports errors.
+    rmSync(dist, { recursive: true, force: true });
+    throw error;
+  }
+}
+
+/** Sends all output to stderr, because programs read the stdout of `npm pack`. */
+function run([program, ...args], env) {
+  const { status, signal, error } = spawnSync(program, args, { cwd: root, env, stdio: ['ignore', 2, 2] });
+  if (status === 0) return;
+  throw new Error(`\`${program} ${args.join(' ')}\`: ${error?.message ?? signal ?? `exit code ${status}`}`);
 }

@@ -3,7 +3,7 @@
  * programs may import.
  */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -83,4 +83,22 @@ test('a checkout without development dependencies: built by a borrowed compiler'
   installation.run(folder, 'npm', 'ci', '--omit=dev');
   assert.match(installation.run(folder, process.execPath, 'bin/talus.js', '--version'), /^\d+\.\d+\.\d+$/m);
   assert.equal(installation.run(folder, 'git', 'status', '--porcelain'), '');
+});
+
+test('npm pack works in a fresh clone, and a failed or interrupted build is never packed', () => {
+  const folder = installation.ownFolder('fresh');
+  installation.run(folder, 'git', 'clone', '--quiet', repository, '.');
+  const pack = (): void => {
+    const tarball = installation.run(folder, 'npm', 'pack', '--silent').trim();
+    const listing = installation.run(folder, 'tar', 'tzf', tarball);
+    for (const file of ['dist/src/cli/main.js', 'dist/board/index.html'])
+      assert.ok(listing.includes(file), file);
+  };
+  pack();
+  appendFileSync(join(folder, 'src', 'index.ts'), 'export const broken: number = "text";\n');
+  assert.throws(pack, /the build failed/);
+  assert.equal(existsSync(join(folder, 'dist')), false);
+  installation.run(folder, 'git', 'checkout', '--quiet', 'src');
+  installation.run(folder, 'sh', '-c', 'mkdir -p dist/src/cli && touch dist/src/cli/main.js');
+  pack();
 });
