@@ -27,7 +27,7 @@ export interface ProcessFolderOptions {
   readonly logLevel: 'debug' | 'info' | 'warn' | 'error';
 }
 
-/** Makes the folder, refuses one that another live process holds, and opens the log. */
+/** Makes the folder, refuses one that another live process holds, and opens the log. SIGHUP reopens the log file, for log rotation. */
 export async function openProcessFolder(options: ProcessFolderOptions): Promise<ProcessFolder> {
   const { dataDir } = options;
   createPrivately();
@@ -40,6 +40,15 @@ export async function openProcessFolder(options: ProcessFolderOptions): Promise<
   const log = logOf(logger);
   // grpc-js would write to stderr what we report ourselves.
   setLogger({ error: (...words: readonly unknown[]) => log.warn('grpc', { words: words.map(String) }) });
+  const reopenLog = (): void => {
+    try {
+      lines.reopen();
+      log.info('log file reopened');
+    } catch (error) {
+      log.warn('failed to reopen the log file; logging continues in the old file', { why: String(error) });
+    }
+  };
+  if (options.logTo === 'file') process.on('SIGHUP', reopenLog);
   await writeFile(pidFile, `${process.pid}\n`);
   return {
     log,
@@ -47,6 +56,7 @@ export async function openProcessFolder(options: ProcessFolderOptions): Promise<
       logger.level = level;
     },
     close: async () => {
+      process.off('SIGHUP', reopenLog);
       await rm(pidFile, { force: true });
       logger.flush();
       await unlock();
@@ -57,10 +67,12 @@ export async function openProcessFolder(options: ProcessFolderOptions): Promise<
 const SAME_SIGNAL_MS = 300;
 
 /**
- * Resolves at the first SIGTERM, or at SIGINT and SIGHUP where no parent stops it; a second one ends the process at once. Called once a
+ * Resolves at the first SIGTERM, or at SIGINT unless a parent stops this process. A second signal ends the process at once. Call it once per
  * process.
+ *
+ * A server survives SIGHUP, which log rotation sends. A launcher passes `stopOnHangup`, so that its cluster ends when its terminal closes.
  */
-export function stopSignal(): Promise<void> {
+export function stopSignal({ stopOnHangup = false } = {}): Promise<void> {
   return new Promise((resolve) => {
     let askedAtMs = 0;
     const stop = (): void => {
@@ -72,7 +84,8 @@ export function stopSignal(): Promise<void> {
     process.on('SIGTERM', stop);
     // Ctrl-C in a terminal, or the terminal's end, reaches the children of `talus start` too: they leave it to their parent.
     const isChild = process.env.TALUS_STOPPED_BY_PARENT === '1';
-    for (const name of ['SIGINT', 'SIGHUP'] as const) process.on(name, isChild ? () => {} : stop);
+    process.on('SIGINT', isChild ? () => {} : stop);
+    process.on('SIGHUP', stopOnHangup ? stop : () => {});
     // And end with it, however that one ended; which is no second word where it has told them before.
     if (process.env.TALUS_STOP_WITH_STDIN === '1')
       process.stdin.on('end', () => askedAtMs !== 0 || stop()).resume();
