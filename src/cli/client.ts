@@ -4,7 +4,7 @@
 
 import type { Command } from 'commander';
 import { z } from 'zod';
-import { collect, environmentName, loadConfig } from '../config.js';
+import { collect, loadConfig } from '../config.js';
 import { pause, silentLog } from '../env.js';
 import { maxOf } from '../lists.js';
 import { AdminClient, type AdminClientOptions, AdminError } from '../rpc/admin-client.js';
@@ -13,6 +13,14 @@ import { type Security, securityOf } from '../rpc/credentials.js';
 import { systemEnv } from '../system-env.js';
 import { ADDRESS } from '../written-by-people.js';
 import { ownCluster } from './machine-folder.js';
+import {
+  credentialsFor,
+  findUsableCluster,
+  hasCredentials,
+  identifyPeer,
+  isGiven,
+  missingCredentials,
+} from './own-credentials.js';
 import { startedManagers } from './start-folder.js';
 
 const DEFAULT_PM = '127.0.0.1:9300';
@@ -36,12 +44,22 @@ export function addClientOptions(command: Command): Command {
 
 /** How to reach the PM that the options and the environment name, or else the cluster that this machine belongs to, or that of `npm start`. */
 export async function clientOptions(options: Readonly<Record<string, unknown>>): Promise<AdminClientOptions> {
-  const isNamed = Object.keys(clientSchema.shape)
-    .flatMap((key) => [key, `${key}File`])
-    .some((key) => options[key] !== undefined || process.env[environmentName(key)] !== undefined);
-  const own = isNamed ? {} : ((await ownCluster()) ?? { pm: startedManagers(DEFAULT_PM) });
+  const own = await defaultsFor(options);
   const config = loadConfig(clientSchema, { flags: { ...own, ...options }, env: process.env });
   return { addresses: config.pm, security: securityOf(config), env: systemEnv(silentLog) };
+}
+
+/** Returns the PM addresses and the credentials that this machine adds to the operator's options. */
+async function defaultsFor(options: Readonly<Record<string, unknown>>): Promise<object> {
+  if (isGiven(options, ['pm'])) {
+    const { pm } = loadConfig(clientSchema.pick({ pm: true }), { flags: options, env: process.env });
+    return credentialsFor(pm, options);
+  }
+  if (!hasCredentials(options)) return (await ownCluster()) ?? { pm: startedManagers(DEFAULT_PM) };
+  // The credentials may be meant for another cluster at the default address.
+  const own = await findUsableCluster();
+  if (own === undefined || (await identifyPeer(own, DEFAULT_PM)) === 'foreign') return {};
+  return { pm: own.pm, ...missingCredentials(own, options) };
 }
 
 /** Runs `use` with a client for that PM. */

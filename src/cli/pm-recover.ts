@@ -8,6 +8,7 @@ import { type PmConfig, pmConfigSchema } from '../pm/config.js';
 import type { RecoverRequest } from '../pm/home/recover.js';
 import { securityOf } from '../rpc/credentials.js';
 import { systemEnv } from '../system-env.js';
+import { credentialsFor } from './own-credentials.js';
 
 interface RecoverOptions extends Readonly<Record<string, unknown>> {
   readonly config?: string;
@@ -40,7 +41,13 @@ export function registerRecover(pm: Command): void {
     );
   addConfigOptions(command, pmConfigSchema).action(
     async ({ fromNodes, without = [], inNodes = false, ...flags }: RecoverOptions) => {
-      const config = loadConfig(pmConfigSchema, { file: flags.config, flags, env: process.env });
+      // A PM's file has credentials of its own.
+      const own = inNodes && flags.config === undefined ? await credentialsFor(fromNodes, flags) : {};
+      const config = loadConfig(pmConfigSchema, {
+        file: flags.config,
+        flags: { ...own, ...flags },
+        env: process.env,
+      });
       if (inNodes) return recoverInNodes(config, { fromNodes, without });
       const { recover } = await import('../pm/home/recover.js');
       const { cluster, nodes, tables } = await recover(config, { fromNodes, without });

@@ -3,6 +3,7 @@
  * makes two of one, or one of two. `talus slot recover`: goes on without a majority that is lost for good.
  */
 import type { Command } from 'commander';
+import { MANAGER_TABLE } from '../cluster/manager-table.js';
 import type { AdminClient } from '../rpc/admin-client.js';
 import { addClientOptions, integerOption, withAdmin } from './client.js';
 import { meantNode } from './nodes.js';
@@ -82,6 +83,8 @@ function registerSplit(slot: Command): void {
 
 /** Always shows first what may be lost, which is known only now. */
 async function recover(table: string, slotText: string | undefined, options: RecoverOptions): Promise<void> {
+  if (table === MANAGER_TABLE)
+    throw new Error("the placement manager's metadata is recovered with `talus pm recover --in-nodes`");
   if (!options.unsafe)
     throw new Error(
       'what only the lost copies held would be gone: repeat with --unsafe, and see what it says',

@@ -43,7 +43,7 @@ export async function recover(config: PmConfig, desired: RecoverRequest): Promis
   const folder = await openProcessFolder({ dataDir, logTo, logLevel, process: 'pm' });
   const env = systemEnv(folder.log);
   try {
-    const topology = await askNodes(desired, security, env);
+    const { topology } = await askNodes(desired, security, env);
     const founded = recovered(withoutManager(topology), newId(env), env.wallMs());
     // Record the configured password as applied, as the lost PM had: otherwise it would replace one that an operator has set since.
     const { defaultTablePassword: password } = config;
@@ -72,13 +72,11 @@ export async function recoverInNodes(
   security: Security,
   env: Env,
 ): Promise<{ readonly node: NodeInfo; readonly topology: Topology }> {
-  const topology = await askNodes(desired, security, env);
+  const { topology, reachable } = await askNodes(desired, security, env);
   await refuseLeadingManager(managerAddresses(topology.nodes), security, env);
-  const isLost = ({ name, nodeId }: NodeInfo): boolean =>
-    desired.without.includes(name) || desired.without.includes(`${nodeId}`);
-  const node = latestAtEachAddress(topology.nodes).find(
-    (one) => one.managerPort !== undefined && !isLost(one),
-  );
+  // A reinstalled machine has the name of the node that it replaced, so only silent nodes count as lost.
+  const left = reachable.filter(({ managerPort }) => managerPort !== undefined);
+  const node = left.find((one) => !isNamedIn(desired.without, one)) ?? left[0];
   if (node === undefined) throw new Error('no node that is left carries the manager (manager: true)');
   const next = withNewManager(topology, node.nodeId);
   await beginManagerAt(addressOf(node), next, security, env).catch((error: unknown) => {
@@ -120,7 +118,13 @@ async function hasLeader(client: AdminClient): Promise<boolean> {
   return cluster?.risks?.some(({ kind }) => kind === 'no-pm') === false;
 }
 
-async function askNodes(desired: RecoverRequest, security: Security, env: Env): Promise<Topology> {
+interface Survey {
+  /** The newest topology that any node has. */
+  readonly topology: Topology;
+  readonly reachable: readonly NodeInfo[];
+}
+
+async function askNodes(desired: RecoverRequest, security: Security, env: Env): Promise<Survey> {
   const answers = new Map<string, Topology>();
   const failures = new Map<string, string>();
   const ask = async (address: string): Promise<void> => {
@@ -145,7 +149,8 @@ async function askNodes(desired: RecoverRequest, security: Security, env: Env): 
     const next = unheard.filter((node) => !failures.has(addressOf(node)));
     if (next.length === 0) {
       refuseMissing(unheard, failures, desired.without);
-      return newest;
+      const reachable = latestAtEachAddress(newest.nodes).filter((node) => answers.has(addressOf(node)));
+      return { topology: newest, reachable };
     }
     await Promise.all(next.map((node) => ask(addressOf(node))));
   }
@@ -156,9 +161,7 @@ function refuseMissing(
   failures: ReadonlyMap<string, string>,
   without: readonly string[],
 ): void {
-  const missing = unheard.find(
-    ({ nodeId, name }) => !without.includes(name) && !without.includes(`${nodeId}`),
-  );
+  const missing = unheard.find((node) => !isNamedIn(without, node));
   if (missing === undefined) return;
   const { nodeId, name } = missing;
   const why = failures.get(addressOf(missing));
@@ -166,6 +169,10 @@ function refuseMissing(
     `node ${nodeId} (${name}) at ${addressOf(missing)} doesn't answer (${why}) and may know of newer tables: ` +
       `start it, or give it up with --without ${name} if it is lost for good`,
   );
+}
+
+function isNamedIn(words: readonly string[], { nodeId, name }: NodeInfo): boolean {
+  return [name, `${nodeId}`, `id:${nodeId}`].some((word) => words.includes(word));
 }
 
 function addressOf({ host, peerPort }: NodeInfo): string {
