@@ -17,6 +17,7 @@ import type {
 import { PmError } from '../errors.js';
 import type { State } from '../model.js';
 import type { LeaderView } from '../nodes/registry.js';
+import { recoveryCommand } from './recovery-command.js';
 
 const NO_MEMBERS: ReportedConfiguration = { voters: [], learners: [], joint: false };
 
@@ -113,7 +114,7 @@ export function refuseWithoutMajority(
     const { voters, living } = quorumOf(groups[slot]!, view);
     const away = voters.filter((voter) => !living.includes(voter));
     const why = `slot ${slot} of ${name} has no majority, ${living.length} of ${voters.length} copies`;
-    const help = `start ${namesOf(away, nodes)} again, or if that is lost for good: talus slot recover ${name}`;
+    const help = `start ${namesOf(away, nodes)} again, or if that is lost for good: ${recoveryCommand(name, nodes, view)}`;
     throw new PmError('FAILED_PRECONDITION', `${why}: ${help}`);
   }
 }

@@ -10,6 +10,7 @@ import type { HealthView } from '../health/health-view.js';
 import type { State } from '../model.js';
 import { wantedCopies } from './count.js';
 import { type CopiesView, copiesLeft, quorumOf } from './quorum.js';
+import { recoveryCommand } from './recovery-command.js';
 
 export interface Risk {
   /** A machine-readable code. Later versions may add kinds. */
@@ -136,7 +137,7 @@ function risksOfTable(state: State, table: TableInfo, view: RiskView): readonly 
     troubles.set(key, known);
   }
   return [...troubles.values()].map(({ trouble, slots }) => {
-    const { kind, text } = riskOf(state.nodes, table.name, trouble);
+    const { kind, text } = riskOf(state.nodes, recoveryCommand(table.name, state.nodes, view), trouble);
     return { kind, text: `table ${table.name}, ${rangesText(slots)}: ${text}` };
   });
 }
@@ -161,7 +162,7 @@ function troubleOf(table: TableInfo, group: GroupInfo, view: RiskView): Trouble 
   return { isLed, hasMajority, left, copies, missing, isRecoverable: false, isPartitioned };
 }
 
-function riskOf(nodes: readonly NodeInfo[], table: string, trouble: Trouble): Risk {
+function riskOf(nodes: readonly NodeInfo[], recovery: string, trouble: Trouble): Risk {
   const { isLed, hasMajority, left, copies, missing, isRecoverable } = trouble;
   const why = missing.map((copy) => `${nameOf(nodes, copy.nodeId)} ${copy.lack}`).join(', ');
   if (isLed) {
@@ -177,9 +178,7 @@ function riskOf(nodes: readonly NodeInfo[], table: string, trouble: Trouble): Ri
       kind: 'no-leader',
       text: `no leader, the ${left} copies there are elect one${why && `; ${why}`}`,
     };
-  const help = isRecoverable
-    ? `: start them again, or if they are lost for good: talus slot recover ${table}`
-    : '';
+  const help = isRecoverable ? `: start them again, or if they are lost for good: ${recovery}` : '';
   return { kind: 'no-leader', text: `no leader, ${left} of ${copies} copies are no majority, ${why}${help}` };
 }
 
