@@ -3,7 +3,8 @@
  * block draining or replacing the node: the table gets fewer copies instead, until machines join (growth.ts). Pure.
  */
 import { desiredNodeIds } from '../../cluster/group-members.js';
-import { isManagerTable } from '../../cluster/manager-table.js';
+import { isManagerTable, userTables } from '../../cluster/manager-table.js';
+import { maxOf } from '../../lists.js';
 import { type Change, type NodeRecord, type State, takesCopies } from '../model.js';
 import type { LeaderView } from '../nodes/registry.js';
 import { isOnMachineOf, placesOf } from '../plan.js';
@@ -17,12 +18,17 @@ interface NodesView {
   leaderOf(groupId: number): LeaderView | undefined;
 }
 
-/** The table is shrunk only if at least this many other members remain. Otherwise the copy needs another node, as in all tables. */
 const COPIES_LEFT_MIN = 3;
+
+/** How many other members must remain for the table to shrink: three, or fewer once the operator has reduced all tables to fewer replicas. */
+function minimumCopies({ tables }: State): number {
+  const replicas = userTables(tables).map((table) => table.replicas);
+  return replicas.length === 0 ? COPIES_LEFT_MIN : Math.min(COPIES_LEFT_MIN, maxOf(replicas, 1));
+}
 
 /**
  * The change that drops the node's copy, and a second one if an even number would remain. Undefined if the node has none, another node can take it,
- * or too few would remain.
+ * too few would remain, or the remaining members would lack a running majority.
  */
 export function fewerManagerCopies(state: State, nodeId: number, view: NodesView): Change | undefined {
   const table = state.tables.find(isManagerTable);
@@ -33,7 +39,8 @@ export function fewerManagerCopies(state: State, nodeId: number, view: NodesView
   const staying = others.filter((node) => desired.includes(node.nodeId));
   const isPlace = (node: NodeRecord): boolean =>
     takesCopies(node, view) && !staying.includes(node) && !isOnMachineOf(node, staying);
-  if (!desired.includes(nodeId) || staying.length < COPIES_LEFT_MIN || others.some(isPlace)) return undefined;
+  if (!desired.includes(nodeId) || staying.length < minimumCopies(state) || others.some(isPlace))
+    return undefined;
   const leader = view.leaderOf(group.groupId)?.nodeId;
   const rank = (node: NodeRecord): number => (node.nodeId === leader ? 0 : takesCopies(node, view) ? 1 : 2);
   const wanted = wantedCopies(table);
@@ -41,6 +48,7 @@ export function fewerManagerCopies(state: State, nodeId: number, view: NodesView
     .sort((one, other) => rank(one) - rank(other) || one.nodeId - other.nodeId)
     .slice(0, copiesFor(wanted, staying.length))
     .map((node) => node.nodeId);
+  if (kept.filter((id) => view.isAlive(id)).length * 2 <= kept.length) return undefined;
   const { replicasWanted: _before, ...rest } = table;
   return { putTable: { ...rest, ...withCopies(wanted, kept.length), groups: [withMembers(group, kept)] } };
 }

@@ -24,7 +24,7 @@ import {
 } from '../model.js';
 import type { NewestMetadata } from '../newest-metadata.js';
 import type { NodeChanges } from '../nodes/changes.js';
-import { countsOn, type NodesView } from '../nodes/removal.js';
+import { countsOn, type NodesView, shrinkAdvice } from '../nodes/removal.js';
 import { isOnMachineOf } from '../plan.js';
 import { asChosen, type CutPlace, cutOf } from '../slots/cuts.js';
 import { mergeOf } from '../slots/merges.js';
@@ -84,7 +84,10 @@ export class Operations {
       );
       if (stuck > 0) {
         const why = `${stuck} of the copies on node ${node.nodeId} (${node.name}) have no other place, as each other node has one already, shares a machine with one, or is down or draining`;
-        throw new PmError('FAILED_PRECONDITION', `${why}; start another node first`);
+        throw new PmError(
+          'FAILED_PRECONDITION',
+          `${why}; start another node first${shrinkAdvice(state, node.nodeId)}`,
+        );
       }
       return { groupIds: idsOf(moves), change };
     });

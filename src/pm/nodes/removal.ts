@@ -7,14 +7,14 @@
 
 import { invariant } from '../../assert.js';
 import { desiredNodeIds } from '../../cluster/group-members.js';
-import { isManagerTable } from '../../cluster/manager-table.js';
+import { isManagerTable, userTables } from '../../cluster/manager-table.js';
 import type { GroupInfo, NodeInfo, TableInfo } from '../../cluster/topology.js';
 import { fewerManagerCopies } from '../copies/manager-slot.js';
 import { type CopiesView, copiesLeft, refuseWithoutMajority } from '../copies/quorum.js';
 import { planResize } from '../copies/resize.js';
 import { PmError } from '../errors.js';
 import { type Change, groupsOf, type State, takesCopies } from '../model.js';
-import { isOnMachineOf, replicasByNode } from '../plan.js';
+import { isOnMachineOf, placesOf, replicasByNode } from '../plan.js';
 import { withMembers } from '../tables.js';
 
 /** What nodes have reported. */
@@ -27,6 +27,7 @@ export interface NodesView extends CopiesView {
 
 /** The most slots that an error message lists. */
 const SLOTS_NAMED_MAX = 8;
+const TABLES_NAMED_MAX = 3;
 
 /** Whether the group may still need the node: it is a desired or an actual member, or may be one for all that PM knows. */
 export function countsOn(group: GroupInfo, nodeId: number, view: NodesView): boolean {
@@ -105,6 +106,19 @@ export function tablesDesiring({ tables }: State, nodeId: number): readonly Tabl
   return tables.filter(({ groups }) => groups.some((group) => desiredNodeIds(group).includes(nodeId)));
 }
 
+/** The end of an error message for a node whose replicas have no other place: the commands that make room by shrinking the cluster. */
+export function shrinkAdvice(state: State, nodeId: number): string {
+  const places = placesOf(state.nodes.filter((node) => node.nodeId !== nodeId && !node.draining));
+  const tooWide = userTables(state.tables).filter(({ replicas }) => replicas > places);
+  if (places === 0 || tooWide.length === 0) return '';
+  const replicas = places - ((places + 1) % 2);
+  const commands = tooWide
+    .slice(0, TABLES_NAMED_MAX)
+    .map(({ name }) => `talus table replicas ${name} ${replicas} --wait`);
+  const more = tooWide.length > TABLES_NAMED_MAX ? `, and so on for ${tooWide.length} tables` : '';
+  return `, or shrink the cluster: ${commands.join('; ')}${more}`;
+}
+
 /** The same change for one table. Throws when one of its slots has no machine for the copy. */
 export function replacementIn(
   table: TableInfo,
@@ -124,7 +138,7 @@ export function replacementIn(
   const members = planResize({
     nodes: nodes.map((node) => ({ ...node, replicas: held.get(node.nodeId) ?? 0 })),
     sets: table.groups.map((group, slot) => ({
-      nodeIds: setWithout(group, nodeId, by, nodes, `slot ${slot} of table ${table.name}`),
+      nodeIds: setWithout(group, nodeId, by, nodes) ?? rejectNoPlace(state, table, slot, nodeId),
       absent: [],
       // Slots that lack copies for want of machines keep as many as they have.
       replicas: desiredNodeIds(group).length,
@@ -145,22 +159,26 @@ function withSets(table: TableInfo, members: readonly (readonly number[])[]): Ta
   return { ...table, groups };
 }
 
-/** The group's nodes without the one that goes, and with `by` in its place where that can be. */
+/** The group's nodes without the one that goes, and with `by` in its place where that can be. Undefined if no node can take the replica. */
 function setWithout(
   group: GroupInfo,
   nodeId: number,
   by: number | undefined,
   nodes: readonly (NodeInfo & { readonly alive: boolean })[],
-  where: string,
-): readonly number[] {
+): readonly number[] | undefined {
   const desired = desiredNodeIds(group);
   if (!desired.includes(nodeId)) return desired;
   const staying = nodes.filter((node) => node.nodeId !== nodeId && desired.includes(node.nodeId));
   const able = nodes.filter((node) => node.alive && !staying.includes(node) && !isOnMachineOf(node, staying));
-  if (able.length === 0) {
-    const why = `${where}: no living node can take the replica of node ${nodeId}, as each has one already or shares a machine with one`;
-    throw new PmError('FAILED_PRECONDITION', `${why}; start another node first`);
-  }
+  if (able.length === 0) return undefined;
   const stayingIds = desired.filter((member) => member !== nodeId);
   return able.some((node) => node.nodeId === by) ? [...stayingIds, by!] : stayingIds;
+}
+
+function rejectNoPlace(state: State, table: TableInfo, slot: number, nodeId: number): never {
+  const where = isManagerTable(table)
+    ? "the placement manager's metadata"
+    : `slot ${slot} of table ${table.name}`;
+  const why = `${where}: no living node can take the replica of node ${nodeId}, as each has one already or shares a machine with one`;
+  throw new PmError('FAILED_PRECONDITION', `${why}; start another node first${shrinkAdvice(state, nodeId)}`);
 }
