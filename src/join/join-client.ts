@@ -27,7 +27,7 @@ const TIMEOUT_MS = 5000;
 export async function joinCluster(
   ticket: Ticket,
   addresses: readonly string[],
-  wanted: Pick<JoinRequest, 'name' | 'isNameChosen'>,
+  wanted: Omit<JoinRequest, 'secret'>,
   env: Env,
 ): Promise<Welcome> {
   const failures: string[] = [];
@@ -48,7 +48,7 @@ class Refused extends Error {}
 async function joinAt(
   address: string,
   { mark, secret }: Ticket,
-  wanted: Pick<JoinRequest, 'name' | 'isNameChosen'>,
+  wanted: Omit<JoinRequest, 'secret'>,
   env: Env,
 ): Promise<Welcome> {
   const seen = await certificatesAt(address);
@@ -56,7 +56,7 @@ async function joinAt(
   if (authority === undefined) throw new Error('it belongs to another cluster than the ticket');
   const client = new GrpcClient(joinService(), address, trusting(authority));
   try {
-    const request: JoinRequest = { ...wanted, secret };
+    const request: JoinRequest = { host: seen.ownAddress, ...wanted, secret };
     const response = await client.unary<JoinResponse>('Join', request, env.wallMs() + TIMEOUT_MS);
     return { ...response, manager: address, ownAddress: seen.ownAddress };
   } catch (error) {

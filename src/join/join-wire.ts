@@ -6,6 +6,9 @@ export interface JoinRequest {
   readonly secret: Buffer;
   readonly name: string;
   readonly isNameChosen: boolean;
+  /** The address and the RESP port of the new node. Earlier versions send neither. */
+  readonly host?: string;
+  readonly port?: number;
 }
 
 export interface JoinResponse {
