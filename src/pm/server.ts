@@ -253,13 +253,13 @@ function addServices(
   return { calls: [admin, placement, moves, joins.calls], site };
 }
 
-function namesAndManagers(manager: Manager): Pick<JoinOptions, 'isTaken' | 'managers'> {
+function namesAndManagers(manager: Manager): Pick<JoinOptions, 'members' | 'managers'> {
   return {
-    isTaken: (name) => {
-      const named = manager.state().nodes.filter((node) => node.name === name);
-      if (named.length === 0) return undefined;
-      return named.some(({ nodeId }) => manager.nodeRegistry.isAlive(nodeId)) ? 'alive' : 'down';
-    },
+    members: () => ({
+      nodes: manager.state().nodes,
+      isLivenessKnown: !manager.isSettling && manager.risks().every(({ kind }) => kind !== 'no-pm'),
+      isAlive: (nodeId) => manager.nodeRegistry.isAlive(nodeId),
+    }),
     managers: () => managerAddresses(manager.state().nodes),
   };
 }

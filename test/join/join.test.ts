@@ -19,10 +19,16 @@ import { securityOf } from '../../src/rpc/credentials.js';
 import { listenGrpc } from '../../src/rpc/grpc-listener.js';
 import { decodeReport, encodeReport } from '../../src/rpc/placement-wire.js';
 import { realEnv } from '../pm/real.js';
+import { address as nodeAddress } from '../pm/world.js';
 
 const DAY_MS = 86_400_000;
 const NOW_MS = Date.now();
 const ANY = { name: 'new', isNameChosen: false };
+const NODES = ['old', 'lost'].map((name, at) => ({
+  nodeId: at + 1,
+  ...nodeAddress(name, 7000),
+  host: `10.0.0.${at + 1}`,
+}));
 
 interface Cluster {
   readonly authority: CertifiedKey;
@@ -38,7 +44,7 @@ async function startCluster(t: TestContext): Promise<Cluster> {
   const joins = new Joins({
     ...{ env: realEnv, security, otherLeader: () => undefined },
     files: { ...filesWith(t, member, authority), clusterToken: 'the-token' },
-    isTaken: (name) => ({ old: 'alive', lost: 'down' })[name] as 'alive' | 'down' | undefined,
+    members: () => ({ nodes: NODES, isLivenessKnown: true, isAlive: (nodeId) => nodeId === 1 }),
     managers: () => ['10.0.0.1:9300', '10.0.0.2:9300'],
   });
   const [members, uncertified] = [new Server(), new Server()];
@@ -87,7 +93,8 @@ test('a ticket lets machines in, each under a name of its own', async (t) => {
     ownAddress: '127.0.0.1',
   });
   assert.equal((await enter('ubuntu', false)).name, 'ubuntu-2');
-  assert.equal((await enter('lost', false)).name, 'lost-2');
+  assert.equal((await enter('old', false)).name, 'old-2');
+  assert.equal((await enter('lost', false)).name, 'lost', 'a reinstalled machine keeps its name');
   assert.equal(
     (await enter('lost', true)).name,
     'lost',

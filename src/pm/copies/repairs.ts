@@ -41,10 +41,11 @@ export class Repairs implements Planner {
 
   /** A table that has no machine to spare doesn't hold up the others. Its refusal is thrown when only such tables are left. */
   private nextReplacement(state: State, nodeId: number): Change | undefined {
+    const successor = this.findSuccessor(state, nodeId);
     let refusal: PmError | undefined;
     for (const table of tablesDesiring(state, nodeId)) {
       try {
-        return replacementIn(table, state, nodeId, undefined, this.view);
+        return replacementIn(table, state, nodeId, successor, this.view);
       } catch (why) {
         if (!(why instanceof PmError)) throw why;
         refusal ??= why;
@@ -54,7 +55,7 @@ export class Repairs implements Planner {
     return undefined;
   }
 
-  /** The node to replace: the only one with replicas that is down, once it has been down for `afterMs` or has a successor. */
+  /** The node to replace: one that has a successor, or the only one with replicas that is down, once it has been down for `afterMs`. */
   private lostNode(state: State): number | undefined {
     const nowMs = this.env.monotonicMs();
     const held = replicasByNode(groupsOf(state));
@@ -66,21 +67,21 @@ export class Repairs implements Planner {
       const wasLostBefore = away.includes(this.away.nodeId) && nowMs - this.away.sinceMs >= this.afterMs / 2;
       if (!wasLostBefore) this.forget();
     }
-    if (lost === undefined) return undefined;
+    const succeeded = away.find((id) => this.findSuccessor(state, id) !== undefined);
+    if (succeeded !== undefined || lost === undefined) return succeeded;
     this.away ??= { nodeId: lost, sinceMs: nowMs };
-    const isDue = nowMs - this.away.sinceMs >= this.afterMs;
-    return isDue || this.hasSuccessor(state, lost) ? lost : undefined;
+    return nowMs - this.away.sinceMs >= this.afterMs ? lost : undefined;
   }
 
-  /** Whether a living node has the same name and address. The process was then restarted without its data, so waiting is useless. */
-  private hasSuccessor({ nodes }: State, nodeId: number): boolean {
+  /**
+   * Finds the running node that has taken over this node's name: one at the same address, or else a newer one that is alone with that name. The
+   * machine was then reinstalled, so waiting is useless.
+   */
+  private findSuccessor({ nodes }: State, nodeId: number): number | undefined {
     const { name, host, peerPort } = nodes.find((node) => node.nodeId === nodeId)!;
-    return nodes.some(
-      (node) =>
-        node.name === name &&
-        node.host === host &&
-        node.peerPort === peerPort &&
-        this.view.isAlive(node.nodeId),
-    );
+    const namesakes = nodes.filter((node) => node.name === name && this.view.isAlive(node.nodeId));
+    const atAddress = namesakes.find((node) => node.host === host && node.peerPort === peerPort);
+    const [only] = namesakes.length === 1 ? namesakes : [];
+    return atAddress?.nodeId ?? (only !== undefined && only.nodeId > nodeId ? only.nodeId : undefined);
   }
 }

@@ -17,6 +17,7 @@ import { placementService } from '../../rpc/placement-wire.js';
 import { decodeText, readSecretFile } from '../../written-by-people.js';
 import { PmError } from '../errors.js';
 import { Calls, type CallsOptions, READ } from './calls.js';
+import { type JoinMembers, JoinNames } from './join-names.js';
 
 /** The settings that name the cluster's secrets. */
 export interface JoinFiles {
@@ -28,19 +29,17 @@ export interface JoinFiles {
 
 export interface JoinOptions extends Omit<CallsOptions, 'service' | 'tokenRequired'> {
   readonly files: JoinFiles;
-  /** Whether a node of the cluster has this name, and if so whether it is alive. */
-  readonly isTaken: (name: string) => 'alive' | 'down' | undefined;
+  readonly members: () => JoinMembers;
   /** `host:port` of the nodes that carry the manager. Empty where the manager is a separate process. */
   readonly managers: () => readonly string[];
 }
 
 const WANTS_CERTIFICATE =
-  "this cluster's processes show certificates: run the command on one of its machines, as the user whose data it is, or name --tls-cert-file, --tls-key-file and --tls-ca-file";
+  "this cluster's processes show certificates: run the command on one of its machines, as the user whose data it is and with TALUS_DATA_DIR set if the node has its own --data-dir, or name --tls-cert-file, --tls-key-file and --tls-ca-file";
 
 export class Joins {
   readonly calls: Calls;
-  /** Names given to machines that may not have registered yet. */
-  private readonly given = new Set<string>();
+  private readonly names = new JoinNames();
 
   constructor(private readonly options: JoinOptions) {
     // New machines show a ticket instead of the token.
@@ -58,14 +57,14 @@ export class Joins {
   }
 
   private async welcome(request: JoinRequest): Promise<JoinResponse> {
-    const { files, env, managers } = this.options;
+    const { files, env, managers, members } = this.options;
     const [authorityCertificate, authorityKey] = await Promise.all(
       [files.tlsCaFile!, files.tlsCaKeyFile!].map(async (file) => decodeText(await readFile(file))),
     );
     const refusal = refusalOf(request.secret, authorityKey!, env.wallMs());
     if (refusal !== undefined) throw new PmError('UNAUTHENTICATED', refusal);
-    const name = this.nameFor(request);
-    this.given.add(name);
+    const { secret: _secret, ...applicant } = request;
+    const name = this.names.assign(applicant, members());
     env.log.info('a new machine joins', { name });
     return {
       ...{ name, authorityCertificate: authorityCertificate!, authorityKey: authorityKey! },
@@ -73,19 +72,6 @@ export class Joins {
       managers: managers(),
       nodesCarryManager: managers().length > 0,
     };
-  }
-
-  /** A chosen name may be that of a lost node, which the new one replaces. Other names are made unique. */
-  private nameFor({ name, isNameChosen }: JoinRequest): string {
-    const { isTaken } = this.options;
-    if (isNameChosen && isTaken(name) !== 'alive') return name;
-    if (isNameChosen)
-      throw new PmError('ALREADY_EXISTS', `a living node is called ${name}: choose another --name`);
-    const isFree = (one: string): boolean => isTaken(one) === undefined && !this.given.has(one);
-    for (let number = 1; ; number++) {
-      const one = number === 1 ? name : `${name}-${number}`;
-      if (isFree(one)) return one;
-    }
   }
 }
 
