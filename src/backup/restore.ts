@@ -1,5 +1,5 @@
 /**
- * Restores a backup as a cluster of one node, in a folder that `talus start` can run: the node's engine and binlog are written as the node
+ * Restores a backup as a cluster of one node, in a folder that `talus start` can run and `talus init` can adopt (adopt.ts): the node's engine and binlog are written as the node
  * itself would have left them, and the metadata is founded anew from the topology of that time.
  *
  * The node finds its slots with states and logs, elects itself, applies what is behind the states, and finishes what units over several slots

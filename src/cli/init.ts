@@ -1,21 +1,24 @@
 /**
  * `talus init`: a cluster of one machine, ready for clients and for more machines. It makes the cluster's authority and secrets on the way. Run again
- * it starts the node again.
+ * it starts the node again. In a directory from `talus restore` the cluster starts with the restored data.
  */
 import { randomBytes } from 'node:crypto';
 import type { Command } from 'commander';
 import { silentLog } from '../env.js';
 import { makeAuthority } from '../join/authority.js';
+import { addressOf } from '../node/disk/admission.js';
 import { foundCluster } from '../node/disk/founding.js';
 import type { NodeConfig } from '../node/world/config.js';
 import type { AdminCluster, AdminNode } from '../rpc/admin-wire.js';
 import { hostPort } from '../rpc/credentials.js';
 import { systemEnv } from '../system-env.js';
+import { isRestoredCluster, rejectExistingData } from './existing-data.js';
 import {
   addMachineOptions,
   boardLines,
   clientLines,
   configIn,
+  environmentLines,
   type FolderState,
   MANAGER_PORT,
   type MachineOptions,
@@ -52,10 +55,14 @@ async function found(
   const pm = [hostPort(address, Number(options.managerPort ?? MANAGER_PORT))];
   const file = await planMember(files, options, { name, address, manager: true, pm });
   if (folderState === 'founded') return file;
+  const restored = isRestoredCluster(files.folder) ? await import('../backup/adopt.js') : undefined;
+  if (restored === undefined) rejectExistingData(files.folder);
+  else await restored.readRestoredTopology(files.folder);
   const nowMs = systemEnv(silentLog).wallMs();
   const clusterToken = randomBytes(TOKEN_BYTES).toString('base64url');
   await writeSecrets(files, await makeAuthority(nowMs), { name, clusterToken, nowMs });
-  await foundCluster(configIn(file));
+  if (restored === undefined) await foundCluster(configIn(file));
+  else await restored.adoptRestoredCluster(files.folder, addressOf(configIn(file)));
   return file;
 }
 
@@ -66,6 +73,7 @@ function screen(cluster: AdminCluster, _own: AdminNode, config: NodeConfig, file
     `  more machines       ${joinLine({ pm: managersOf(config), files })}`,
     '                      for a day; `npx talus ticket` makes another. Data gets its second and third copy by itself',
     ...boardLines(config),
+    ...environmentLines(config),
     '  state               npx talus status',
   ];
   return `${lines.join('\n')}\n`;

@@ -13,10 +13,12 @@ import type { AdminCluster, AdminNode } from '../rpc/admin-wire.js';
 import { hostPort } from '../rpc/credentials.js';
 import { systemEnv } from '../system-env.js';
 import { ADDRESS, HOST } from '../written-by-people.js';
+import { rejectExistingData } from './existing-data.js';
 import {
   addMachineOptions,
   boardLines,
   clientLines,
+  environmentLines,
   MANAGER_PORT,
   type MachineOptions,
   planMember,
@@ -44,7 +46,7 @@ async function join(address: string, text: string, options: MachineOptions): Pro
       return folderState !== 'empty';
     },
     memberSettings: (files) => ({ pm: seedsWith(managerAt(address), files) }),
-    enter: (files) => enter(managerAt(address), ticket, files, options),
+    enter: (files, _folderState, { port }) => enter(managerAt(address), ticket, files, options, port),
     screen,
   });
 }
@@ -67,10 +69,13 @@ async function enter(
   ticket: Ticket,
   files: MachineFiles,
   options: MachineOptions,
+  port: number,
 ): Promise<PlannedFile> {
+  rejectExistingData(files.folder);
   const env = systemEnv(silentLog);
   const isNameChosen = options.name !== undefined;
-  const wanted = { name: options.name ?? ownName(), isNameChosen };
+  const { name: wantedName = ownName(), host } = options;
+  const wanted = { name: wantedName, isNameChosen, port, ...(host !== undefined && { host }) };
   const welcome = await joinCluster(ticket, [...new Set([address, ...ticket.addresses])], wanted, env);
   const { name, clusterToken, authorityCertificate: certificate, authorityKey: key } = welcome;
   await writeSecrets(files, { certificate, key }, { name, clusterToken, nowMs: env.wallMs() });
@@ -83,7 +88,12 @@ async function enter(
 }
 
 function screen(cluster: AdminCluster, own: AdminNode, config: NodeConfig): string {
-  const lines = [...joinedLines(cluster.nodes, own), ...clientLines(cluster, config), ...boardLines(config)];
+  const lines = [
+    ...joinedLines(cluster.nodes, own),
+    ...clientLines(cluster, config),
+    ...boardLines(config),
+    ...environmentLines(config),
+  ];
   return `${lines.join('\n')}\n`;
 }
 

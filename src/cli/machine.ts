@@ -17,6 +17,7 @@ import { hostPort, isLoopback, securityOf } from '../rpc/credentials.js';
 import { isWildcard, reachableHost } from '../rpc/manager-addresses.js';
 import { systemEnv } from '../system-env.js';
 import { filledPath } from '../written-by-people.js';
+import { rejectSudoUsersNode } from './existing-data.js';
 import {
   defaultFolder,
   type MachineFiles,
@@ -26,8 +27,9 @@ import {
   withCurrentAddress,
 } from './machine-folder.js';
 import { runNodeProcess } from './node-process.js';
-import { installService } from './service.js';
+import { installService, planService } from './service.js';
 import { type PlannedFile, planFile, writePrivately } from './settings-file.js';
+import { shellWord } from './shell-word.js';
 
 /** All but the last two are written into node.yaml. */
 export interface MachineOptions {
@@ -140,8 +142,9 @@ export function configIn({ path, text }: PlannedFile, notes: string[] = []): Nod
   return loadConfig(nodeConfigSchema, { file: path, text, flags, env: process.env, note });
 }
 
-/** Checks options and ports of a new machine, before anything is written or a ticket is shown. */
-async function checkNewMachine(files: MachineFiles, options: MachineOptions): Promise<void> {
+/** Checks options and ports of a new machine, before anything is written or a ticket is shown. Returns the settings that the options imply. */
+async function checkNewMachine(files: MachineFiles, options: MachineOptions): Promise<NodeConfig> {
+  if ((options.dataDir ?? process.env.TALUS_DATA_DIR) === undefined) rejectSudoUsersNode(files.folder);
   const planned = await planSettings(files, options, { host: '0.0.0.0', manager: true });
   const config = loadConfig(nodeConfigSchema, {
     ...{ file: planned.path, text: planned.text, env: process.env },
@@ -152,6 +155,7 @@ async function checkNewMachine(files: MachineFiles, options: MachineOptions): Pr
     const isTaken = /EADDRINUSE| are both /.test(message);
     throw new Error(isTaken ? `${message}: choose another --port or --manager-port` : message);
   });
+  return config;
 }
 
 /** How a machine comes into its cluster: what `talus init` and `talus join` have of their own. */
@@ -161,7 +165,7 @@ export interface Entrance {
   /** Settings that the command changes on a machine that is a member already. */
   memberSettings?(files: MachineFiles): Readonly<Record<string, unknown>>;
   /** Makes the machine a member, and plans its settings. They are written last: without them the next attempt begins here. */
-  enter(files: MachineFiles, folderState: FolderState): Promise<PlannedFile>;
+  enter(files: MachineFiles, folderState: FolderState, checked: NodeConfig): Promise<PlannedFile>;
   /** What the operator reads once the node serves clients. */
   screen(cluster: AdminCluster, own: AdminNode, config: NodeConfig, files: MachineFiles): string;
 }
@@ -171,14 +175,14 @@ export async function runMachine(options: MachineOptions, entrance: Entrance): P
   const files = await openMachine(options);
   const folderState = folderStateOf(files);
   const isMember = entrance.isMember(folderState, files);
-  if (!isMember) await checkNewMachine(files, options);
+  const account = options.service ? planService(files) : undefined;
   const file = isMember
     ? await planSettings(files, options, entrance.memberSettings?.(files))
-    : await entrance.enter(files, folderState);
-  await writePrivately(file);
-  if (options.service) return installService(files);
+    : await entrance.enter(files, folderState, await checkNewMachine(files, options));
   const notes: string[] = [];
   const stored = configIn(file, notes);
+  await writePrivately(file);
+  if (account !== undefined) return installService(files, stored.name, account);
   const config = withCurrentAddress(stored);
   const isOver = { now: false };
   void untilReady(config, isOver).then((ready) => {
@@ -212,6 +216,12 @@ export function boardLines(config: NodeConfig): readonly string[] {
   const { manager, host, advertiseHost = host, managerPort, managerHttpPort = managerPort + 1 } = config;
   const url = `https://${hostPort(reachableHost(advertiseHost), managerHttpPort)}/board/`;
   return manager ? [`  board               ${url}, with the token in ${config.clusterTokenFile}`] : [];
+}
+
+/** The line that lets admin commands find the keys of a node outside the default data directory. */
+export function environmentLines({ dataDir }: NodeConfig): readonly string[] {
+  if (dataDir === defaultFolder()) return [];
+  return [`  admin commands      need: export TALUS_DATA_DIR=${shellWord(dataDir)}`];
 }
 
 /** Polls until this process is one of the cluster's nodes, and table default has a leader. */

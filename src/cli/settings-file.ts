@@ -1,6 +1,6 @@
 /** Configuration files that Talus writes and people may add to. */
 import { existsSync } from 'node:fs';
-import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { chown, mkdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { parseDocument } from 'yaml';
 import { decodeText, plainBlanks } from '../written-by-people.js';
@@ -30,5 +30,8 @@ export async function planFile(path: string, settings: object, atFirst: object =
 export async function writePrivately({ path, text }: PlannedFile): Promise<void> {
   await mkdir(dirname(path), { recursive: true, mode: 0o700 });
   await writeFile(`${path}.new`, text, { mode: 0o600, flush: true });
+  // When root updates a user's file, the user's node must still be able to read it.
+  const replaced = process.getuid?.() === 0 ? await stat(path).catch(() => undefined) : undefined;
+  if (replaced !== undefined && replaced.uid !== 0) await chown(`${path}.new`, replaced.uid, replaced.gid);
   await rename(`${path}.new`, path);
 }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, renameSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
@@ -19,6 +19,7 @@ import { MEMBER_NAME } from '../../src/rpc/credentials.js';
 import { packageRoot, packageVersion } from '../../src/rpc/package-root.js';
 import { type Outcome, run } from '../cluster/processes.js';
 import { TALUS } from '../cluster/talus-cluster.js';
+import { startTestPm } from '../pm/cluster.js';
 import { eventually } from '../pm/real.js';
 
 /** RESP, its cluster, peer and HTTP ports; from the last one on those of managers. */
@@ -84,6 +85,28 @@ test('two machines with all that may be chosen; commands there need no options',
       ['second', 'machine-1', 'zone-1', '127.0.0.1', port + 1],
     ],
   );
+});
+
+test('commands use the keys of this machine for any member of its cluster, and for no other cluster', async (context) => {
+  // The node knows its peers as 127.0.0.1, so this address is recognized by its certificate.
+  assert.match((await talus('first', 'node', 'list', '--pm', `localhost:${port + 502}`)).stdout, /second/);
+  const other = await startTestPm(context);
+  assert.deepEqual(
+    await talus('first', 'node', 'list', '--json', '--pm', other.address).then(({ stdout }) => stdout),
+    '[]\n',
+  );
+});
+
+test('SIGHUP makes a node reopen its log, and does not stop it', async () => {
+  const log = join(folderOf('first'), 'log');
+  renameSync(log, `${log}.old`);
+  running[0]!.kill('SIGHUP');
+  await eventually(
+    'the log is reopened',
+    () => existsSync(log) && /reopened/.test(readFileSync(log, 'utf8')),
+  );
+  assert.equal((await fetch(`http://127.0.0.1:${port + 400}/readyz`)).status, 200);
+  assert.doesNotMatch(readFileSync(log, 'utf8') + readFileSync(`${log}.old`, 'utf8'), /node stops/);
 });
 
 /** Asks a machine's board over TLS, and trusts nothing but the cluster's authority. */
@@ -200,4 +223,5 @@ test("systemd's unit names paths as systemd reads them", () => {
   assert.match(unit, /^ExecStart=".*" "node" "--config" "\/srv\/a b%%\$\$\/node\.yaml"$/m);
   assert.match(unit, /^ReadWritePaths="\/srv\/a b%%\$"$/m);
   assert.doesNotMatch(unit, /^(User|Group|StateDirectory)=|%i/m);
+  assert.match(unitOf(template, machineFiles('/tmp/data')), /^PrivateTmp=no$/m);
 });

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -24,6 +24,20 @@ export function runApart(name: string, ...words: readonly string[]): string {
   });
   assert.equal(status, 0, `${stdout.slice(-4000)}${stderr.slice(-4000)}`);
   return stdout;
+}
+
+/** Like `runApart`, and afterwards removes the temporary files of the program, such as its machines' disks. */
+export function runInScratch(name: string, ...words: readonly string[]): void {
+  const { TMPDIR: before } = process.env;
+  const scratch = mkdtempSync(join(tmpdir(), 'talus-scratch-'));
+  process.env.TMPDIR = scratch;
+  try {
+    runApart(name, ...words);
+  } finally {
+    if (before === undefined) delete process.env.TMPDIR;
+    else process.env.TMPDIR = before;
+    rmSync(scratch, { recursive: true, force: true });
+  }
 }
 
 /** Answers the home folder, where Talus is installed. */

@@ -5,6 +5,8 @@
  * cluster. Silence is no answer. So a first node that has lost its disk joins the cluster that is there, or waits for it, and never founds a
  * second one. The other nodes need none of this: they register, as any new node does.
  */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { isManagerTable } from '../../cluster/manager-table.js';
 import type { Topology } from '../../cluster/topology.js';
 import { type Env, pause } from '../../env.js';
@@ -15,7 +17,7 @@ import { type Membership, membershipAt } from '../../rpc/placement-check.js';
 import { nodeFiles } from '../../storage/node-files.js';
 import { systemEnv } from '../../system-env.js';
 import type { NodeConfig } from '../world/config.js';
-import { TOPOLOGY_FILE } from '../world/data-folder.js';
+import { IDENTITY_FILE, TOPOLOGY_FILE } from '../world/data-folder.js';
 import { readJson } from '../world/json-files.js';
 import { addressOf } from './admission.js';
 import { foundIn } from './founding.js';
@@ -33,6 +35,10 @@ export function verdictOn(others: readonly Membership[]): Verdict {
 /** For a node whose folder has no identity. Resolves with true when the node may start, and with false when it was stopped before. */
 export async function bootstrap(config: NodeConfig, stopped: Promise<void>): Promise<boolean> {
   if (!config.bootstrap || config.pm[0] !== ownManagerAddress(config)) return true;
+  if (existsSync(join(config.dataDir, 'node-1', IDENTITY_FILE)))
+    throw new Error(
+      `data-dir ${config.dataDir} holds a cluster from \`talus restore\` or \`talus start\`, which a new cluster would ignore: run \`talus init\` or \`talus start\` on it, or choose another data-dir`,
+    );
   const folder = await openProcessFolder({ ...config, process: config.name });
   try {
     const env = systemEnv(folder.log);

@@ -1,0 +1,93 @@
+/**
+ * The program of service.long.ts. /etc, /home and /var/lib are private to it. No systemd runs here: `systemd-analyze` checks each unit, and `setpriv`
+ * starts it with the user and the capabilities that it names.
+ */
+import assert from 'node:assert/strict';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { packageRoot } from '../../src/rpc/package-root.js';
+import { end, makeNetwork } from './machines.js';
+
+const UNITS = '/etc/systemd/system';
+const TALUS = '/home/alice/node /home/alice/talus/bin/talus.js';
+const ALICES_DATA = '/home/alice/.local/share/talus';
+const START_TIMEOUT_MS = 120_000;
+
+const as = (user: string): string =>
+  `env HOME=/home/${user} setpriv --reuid=${user} --regid=${user} --init-groups`;
+
+function shell(command: string, exitCode = 0): string {
+  const options = { cwd: '/', env: { PATH: process.env.PATH }, timeout: START_TIMEOUT_MS };
+  const { status, stdout, stderr } = spawnSync('sh', ['-ec', command], { ...options, encoding: 'utf8' });
+  console.log(`$ ${command}\n${stdout}${stderr}`);
+  assert.equal(status, exitCode, command);
+  return stdout + stderr;
+}
+
+/** Runs the command until the node serves clients, then runs `redisCommand` and stops the node. */
+async function askNode(command: string, port: number, redisCommand: string): Promise<string> {
+  const env = { PATH: process.env.PATH };
+  const child = spawn('sh', ['-c', `exec ${command}`], { cwd: '/', env, detached: true, stdio: 'inherit' });
+  const closed = once(child, 'close');
+  const isServing = (): boolean =>
+    spawnSync('redis-cli', ['-p', `${port}`, 'set', 'up', '1']).stdout.includes('OK');
+  for (const deadlineMs = Date.now() + START_TIMEOUT_MS; !isServing(); await sleep(200))
+    assert.ok(child.exitCode === null && Date.now() < deadlineMs, `${command} does not start`);
+  const reply = shell(`redis-cli -p ${port} ${redisCommand}`).trim();
+  await Promise.all([end(child), closed]);
+  return reply;
+}
+
+function settingOf(unit: string, key: string): string | undefined {
+  return new RegExp(`^${key}=(.*)$`, 'm').exec(readFileSync(`${UNITS}/${unit}.service`, 'utf8'))?.[1];
+}
+
+function commandOf(unit: string): string {
+  if (spawnSync('systemd-analyze', ['--version']).status === 0)
+    assert.doesNotMatch(shell(`systemd-analyze verify ${UNITS}/${unit}.service`), /talus/);
+  assert.ok(Number(settingOf(unit, 'StartLimitIntervalSec')) > 0, 'systemd gives up eventually');
+  const kept = settingOf(unit, 'CapabilityBoundingSet')!.toLowerCase().replace('cap_', ',+');
+  const identity = `--reuid=${settingOf(unit, 'User') ?? 0} --regid=${settingOf(unit, 'Group') ?? 0}`;
+  return `setpriv ${identity} --clear-groups --inh-caps=-all --bounding-set=-all${kept} ${settingOf(unit, 'ExecStart')}`;
+}
+
+makeNetwork([]);
+shell(`mount -t tmpfs tmpfs /home; mkdir -p ${UNITS}; mount -t tmpfs -o mode=755 tmpfs ${UNITS}
+  for user in alice bob; do useradd --no-log-init --create-home $user; chmod 700 /home/$user; done
+  mkdir /home/alice/talus; mount --bind ${packageRoot()} /home/alice/talus
+  touch /home/alice/node; mount --bind ${process.execPath} /home/alice/node`);
+const uid = shell('id -u alice').trim();
+
+// Without root, nothing is created.
+assert.match(
+  shell(`${as('alice')} ${TALUS} init --service`, 1),
+  /nothing was changed\. Run: sudo \S+ \S+ init --service$/m,
+);
+assert.equal(existsSync(ALICES_DATA), false);
+
+// The hint turns the user's existing node into a service. A plain `sudo` does not create a second cluster.
+assert.equal(await askNode(`${as('alice')} ${TALUS} init`, 9221, 'set owner alice'), 'OK');
+const [, hinted] = /Run: sudo (.*)/.exec(shell(`${as('alice')} ${TALUS} init --service`, 1)) ?? [];
+assert.match(shell(`SUDO_UID=${uid} ${TALUS} init --service`, 1), /you already have a node in \/home\/alice/);
+assert.match(shell(`SUDO_UID=${uid} ${hinted}`), /enable --now talus$/m);
+assert.equal(existsSync('/var/lib/talus/keys'), false);
+assert.equal(settingOf('talus', 'User'), uid);
+assert.equal(await askNode(commandOf('talus'), 9221, 'get owner'), 'alice');
+
+// Root's node gets a unit of its own, which can read the installation. Repeating the command keeps that unit.
+const second = `${TALUS} init --service --name second --port 9222 --manager-port 9302`;
+for (const _attempt of [1, 2])
+  assert.match(shell(second), /enable --now talus-second\n.*CAP_DAC_READ_SEARCH/);
+assert.equal(await askNode(commandOf('talus-second'), 9222, 'exists owner'), '0');
+assert.match(settingOf('talus', 'ExecStart')!, /\/home\/alice\/\.local/);
+
+// A service that could not start is not installed.
+shell('mkdir /home/bob/data; chown bob /home/bob/data');
+const inBobsHome = `${TALUS} init --service --name third --data-dir /home/bob/data`;
+assert.match(shell(inBobsHome, 1), /could not start.*has no access to \/home\/bob\/data/);
+shell('cp -a /var/lib/talus/. /home/bob/data; chown -R bob: /home/bob/data');
+assert.match(shell(inBobsHome, 1), /could not start.*cannot run \/home\/alice\/node/);
+assert.equal(shell(`ls ${UNITS}`), 'talus-second.service\ntalus.service\n');
+process.exit(0);
