@@ -19,6 +19,7 @@ import { securityOf } from '../rpc/credentials.js';
 import { systemEnv } from '../system-env.js';
 import { ChildProcesses } from './children.js';
 import { many } from './client.js';
+import { rejectNodeDirectory } from './existing-data.js';
 import type { LaunchPlan, LaunchSettings } from './launch-plan.js';
 import { npmEnd } from './npm-parent.js';
 import { isManagerCarried, START_FOLDER } from './start-folder.js';
@@ -86,8 +87,9 @@ export function registerStart(program: Command): void {
 
 async function run(config: StartConfig): Promise<void> {
   checkPlaces(config);
-  const stopped = Promise.race([stopSignal(), npmEnd(systemEnv(silentLog))]);
+  const stopped = Promise.race([stopSignal({ stopOnHangup: true }), npmEnd(systemEnv(silentLog))]);
   const folder = resolve(config.dataDir);
+  rejectNodeDirectory(folder);
   const environment = childEnvironment();
   const isCarried = isManagerCarried(folder, config);
   const plan = await prepare(launchSettings(folder, config, isCarried), environment);

@@ -64,6 +64,24 @@ for (const [signal, command, hasPm] of [
       assert.throws(() => isManagerCarried(data, { manager: true, metadata: 'embedded' }), /carry PM/);
   });
 
+test('npm start ends its nodes when its terminal closes', async (context) => {
+  const folder = await writePackage(await temporaryFolder(context));
+  const port = await freePorts([0, 100, 200, 400, 600, 601]);
+  const command = `npm start -- --nodes 1 --port ${port} --pm-port ${port + 600} --data-dir ${join(folder, 'data')}`;
+  // `script` owns the terminal, so killing it hangs the terminal up.
+  const terminal = spawn('script', ['--quiet', '--command', command, '/dev/null'], { cwd: folder });
+  context.after(() => {
+    for (const pid of processesNaming(folder)) process.kill(pid, 'SIGKILL');
+  });
+  let output = '';
+  terminal.stdout.on('data', (chunk) => {
+    output += chunk;
+  });
+  await eventually('the cluster is ready', () => /: ready/.test(output));
+  terminal.kill('SIGKILL');
+  await eventually('all processes have ended', () => processesNaming(folder).length === 0);
+});
+
 test('a folder keeps its way after a start that was cut short, and when its PM has lost its own', async (context) => {
   const folderWith = async (file: string, text: string): Promise<string> => {
     const folder = await temporaryFolder(context);
