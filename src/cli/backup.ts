@@ -109,7 +109,9 @@ async function restoreInto(where: string, { dataDir, to }: RestoreOptions): Prom
     import('../backup/restore.js'),
   ]);
   const folder = filledPath(dataDir);
-  const contents = (): Promise<readonly string[]> => readdir(folder).catch(() => []);
+  // The root of a new file system is not quite empty.
+  const contents = async (): Promise<readonly string[]> =>
+    (await readdir(folder).catch(() => [])).filter((name) => name !== 'lost+found');
   if ((await contents()).length > 0)
     throw new Error(`${folder} is not empty: a restored cluster needs a folder of its own`);
   const toMs = to === undefined ? undefined : timeOf(to);
@@ -131,7 +133,8 @@ async function restoreInto(where: string, { dataDir, to }: RestoreOptions): Prom
   const tables = topology.tables.map(({ name }) => name).join(', ');
   process.stdout.write(
     `restored as of ${new Date(toMs ?? manifest.throughMs).toISOString()}: ${tables}\n` +
-      `start it: talus start --nodes 1 --data-dir ${folder}\n`,
+      `make it the first machine of a cluster: talus init --data-dir ${folder}\n` +
+      `or start it on loopback only: talus start --nodes 1 --data-dir ${folder}\n`,
   );
 }
 
