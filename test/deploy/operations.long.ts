@@ -1,22 +1,34 @@
-/**
- * Every command of docs/operations.md is run as it is written there, on the three machines of its beginning and some more: addresses and
- * mounted folders of a network and of machines that exist for this test only. Needs root.
- */
+/** Runs every procedure of docs/operations.md as it is written there, on machines that are network and mount namespaces. Needs root. */
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import test from 'node:test';
-import { fileURLToPath } from 'node:url';
+import { packageRoot } from '../../src/rpc/package-root.js';
+import { whyNoNamespaces } from '../cluster/namespaces.js';
+import { runInScratch } from './machines.js';
+import { findUntested, PAGE } from './operations-page.js';
+import { SCENARIOS, TESTED_ELSEWHERE } from './operations-steps.js';
 
-/** Whatever becomes of the program: with it end all processes that it started. */
-const APART = ['--net', '--mount', '--pid', '--fork', '--mount-proc', '--kill-child'];
-const PROGRAM = fileURLToPath(new URL('operations-main.js', import.meta.url));
+const steps = Object.values(SCENARIOS).flat();
+const untested = (page: string): readonly string[] =>
+  findUntested(page, steps, Object.keys(TESTED_ELSEWHERE));
 
-const mayBe = spawnSync('unshare', [...APART, 'true']).status === 0;
-
-test('each command of the operators page', { skip: mayBe ? false : 'needs root and namespaces' }, () => {
-  const { status, stdout, stderr } = spawnSync('unshare', [...APART, process.execPath, PROGRAM], {
-    encoding: 'utf8',
-    maxBuffer: 1 << 28,
-  });
-  assert.equal(status, 0, `${stdout.slice(-4000)}${stderr.slice(-4000)}`);
+test('every section and every command of the operations guide has a step', () => {
+  assert.deepEqual(untested(PAGE), [], 'add steps to test/deploy/operations-steps.ts');
+  for (const file of Object.values(TESTED_ELSEWHERE))
+    assert.ok(existsSync(join(packageRoot(), 'test', file)), file);
 });
+
+test('a new section, a new command and a newly mentioned command are reported as untested', () => {
+  const added = '\n### Defragment\n\nSee `talus defrag --dry-run`.\n\n```\nnpx talus defrag   # slow\n```\n';
+  assert.deepEqual(untested(PAGE + added).slice(-3), [
+    'Defragment: the whole section',
+    'Defragment: npx talus defrag',
+    'Defragment: talus defrag --dry-run',
+  ]);
+});
+
+for (const name of Object.keys(SCENARIOS))
+  test(`the operations guide runs as written: ${name}`, { skip: whyNoNamespaces(false) ?? false }, () => {
+    runInScratch('operations-main.js', name);
+  });
