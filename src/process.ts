@@ -7,10 +7,9 @@
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setLogger } from '@grpc/grpc-js';
-import { type Logger, pino } from 'pino';
+import { destination, type Logger, pino } from 'pino';
 import type { Log } from './env.js';
 import { lockFolder } from './folder-lock.js';
-import { openLog } from './log-file.js';
 import { closeToOthers, createPrivately } from './private-folder.js';
 
 export interface ProcessFolder {
@@ -35,7 +34,10 @@ export async function openProcessFolder(options: ProcessFolderOptions): Promise<
   const unlock = await lockFolder(dataDir);
   await closeToOthers(dataDir);
   const pidFile = join(dataDir, 'pid');
-  const lines = openLog(options.logTo === 'file' ? join(dataDir, 'log') : undefined);
+  const target = options.logTo === 'file' ? join(dataDir, 'log') : 2;
+  const lines = destination({ dest: target, sync: true, append: true });
+  // A log that can't be written, for want of room most of all, must not stop what it tells of.
+  lines.on('error', () => {});
   const logger = pino({ level: options.logLevel, base: { process: options.process } }, lines);
   const log = logOf(logger);
   // grpc-js would write to stderr what we report ourselves.
