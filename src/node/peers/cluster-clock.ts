@@ -1,0 +1,216 @@
+/**
+ * Measures the wall clocks of the cluster's machines, so that slot time can follow the majority instead of the leader's clock.
+ *
+ * As in NTP, a node sends a probe and the peer replies with its wall clock. The peer read its clock somewhere within the round trip, so a sample
+ * is an interval: a slow network or a paused process makes it wider, but never wrong. Samples are stored relative to this node's monotonic clock.
+ * Nodes that share a machine share a clock, and count once.
+ */
+import { CLUSTER_CLOCK_LEVEL } from '../../cluster/features.js';
+import type { NodeInfo } from '../../cluster/topology.js';
+import type { Env } from '../../env.js';
+import { type ClockMessage, encodeClockMessage } from '../../rpc/clock-codec.js';
+import type { NodeId, PeerTransport } from '../../rpc/transport.js';
+import {
+  type ClusterTime,
+  clampTime,
+  STEP_THRESHOLD_MS,
+  type TimeBounds,
+} from '../../slot/model/cluster-time.js';
+import type { Replicas } from '../replicas/replicas.js';
+import type { TopologyView } from '../world/topology.js';
+
+const PROBE_EVERY_MS = 2000;
+/** An older sample is dropped: the peer's clock may have changed since. */
+const SAMPLE_AGE_MS_MAX = 3 * PROBE_EVERY_MS;
+/** How long a node that has just started, or whose clock has jumped, waits for the clocks of a majority. */
+const PENDING_MS = 2000;
+/** The wall clock has jumped if it has moved this far against the monotonic clock since the last tick. */
+const JUMP_MS = 500;
+
+export interface ClusterClockHost {
+  nodeId(): NodeId;
+  nodes(): readonly Pick<NodeInfo, 'nodeId' | 'machine'>[];
+  featureLevel(): number;
+  send(to: NodeId, message: Buffer): void;
+  /** Called when the slots should compare their time with the cluster's: periodically, and at once when the cluster's time has jumped. */
+  checkSlots(): void;
+}
+
+/** A wall clock minus this node's monotonic clock lies within these bounds. */
+interface Sample extends TimeBounds {
+  readonly takenMs: number;
+}
+
+export class ClusterClock {
+  private readonly samples = new Map<NodeId, Sample>();
+  /** The majority's bounds, relative to the monotonic clock. */
+  private offsets: TimeBounds | undefined;
+  /** This node's wall clock minus its monotonic clock. */
+  private ownOffsetMs: number;
+  private jumpedAtMs = Number.NEGATIVE_INFINITY;
+  private probeDueMs = Number.NEGATIVE_INFINITY;
+  private pendingUntilMs: number | undefined;
+  /** The nodes for which `offsets` was computed; undefined if it has to be computed again. */
+  private computedFor: ReturnType<ClusterClockHost['nodes']> | undefined;
+  /** `offsets` when the slots were last checked. */
+  private checked: TimeBounds | undefined;
+
+  constructor(
+    private readonly env: Pick<Env, 'monotonicMs' | 'wallMs'>,
+    private readonly host: ClusterClockHost,
+  ) {
+    this.ownOffsetMs = env.wallMs() - env.monotonicMs();
+  }
+
+  /** Creates the clock of a node. */
+  static of(
+    env: Env,
+    node: { readonly nodeId: NodeId; readonly replicas: Replicas; topology(): TopologyView },
+    transport: Pick<PeerTransport, 'send'>,
+  ): ClusterClock {
+    return new ClusterClock(env, {
+      nodeId: () => node.nodeId,
+      nodes: () => node.topology().topology.nodes,
+      featureLevel: () => node.topology().featureLevel,
+      send: (to, message) => void transport.send(to, 'control', message),
+      checkSlots: () => {
+        for (const slot of node.replicas.all) slot.serving.clockCorrection.check();
+      },
+    });
+  }
+
+  /** Returns the cluster's time at `atMs`, a current reading of the monotonic clock. */
+  timeAt(atMs: number): ClusterTime {
+    if (!this.isEnabled) return 'local';
+    this.pendingUntilMs ??= atMs + PENDING_MS;
+    this.detectJump(atMs);
+    if (this.computedFor !== this.host.nodes()) this.compute();
+    const { offsets } = this;
+    if (offsets === undefined) return atMs < this.pendingUntilMs ? 'pending' : 'unknown';
+    return { earliestMs: atMs + offsets.earliestMs, latestMs: atMs + offsets.latestMs };
+  }
+
+  /** Returns how far `timeMs` is ahead of the majority's clocks; 0 if their time is not known. */
+  offsetOf(timeMs: number): number {
+    const time = this.timeAt(this.env.monotonicMs());
+    return typeof time === 'string' ? 0 : timeMs - clampTime(timeMs, time);
+  }
+
+  /** Called with every node heartbeat. */
+  tick(): void {
+    if (!this.isEnabled) return;
+    const nowMs = this.env.monotonicMs();
+    this.detectJump(nowMs);
+    this.ownOffsetMs = this.env.wallMs() - nowMs;
+    this.computedFor = undefined;
+    for (const [peer, { takenMs }] of this.samples)
+      if (nowMs - takenMs > SAMPLE_AGE_MS_MAX) this.samples.delete(peer);
+    const isDue = nowMs >= this.probeDueMs;
+    if (isDue) this.probeDueMs = nowMs + PROBE_EVERY_MS;
+    for (const peer of this.peers()) if (isDue || !this.samples.has(peer)) this.probe(peer);
+    this.checkSlots(isDue);
+  }
+
+  peerUp(peer: NodeId): void {
+    if (this.isEnabled) this.probe(peer);
+  }
+
+  received(from: NodeId, message: ClockMessage): void {
+    if (message.kind === 'reply') return this.addSample(from, message.sentMs, message.wallMs);
+    if (message.kind === 'probe')
+      return this.send(from, { kind: 'reply', sentMs: message.sentMs, wallMs: this.env.wallMs() });
+    this.samples.delete(from);
+    this.computedFor = undefined;
+    this.probe(from);
+  }
+
+  private get isEnabled(): boolean {
+    return this.host.featureLevel() >= CLUSTER_CLOCK_LEVEL;
+  }
+
+  private addSample(peer: NodeId, sentMs: number, wallMs: number): void {
+    const nowMs = this.env.monotonicMs();
+    this.detectJump(nowMs);
+    if (sentMs < this.jumpedAtMs || sentMs > nowMs) return;
+    // The reply has whole milliseconds, rounded down.
+    this.samples.set(peer, { earliestMs: wallMs - nowMs, latestMs: wallMs + 1 - sentMs, takenMs: nowMs });
+    // Only a sample that contradicts the bounds can call for a step. The others are counted at the next tick.
+    if (this.offsets !== undefined && !isFar(wallMs - nowMs, this.offsets)) return;
+    this.computedFor = undefined;
+    this.checkSlots(false);
+  }
+
+  /**
+   * Drops all samples if the wall clock has jumped. Someone may have set it, but it may also be the monotonic clock that stood still, as in a
+   * suspended virtual machine. The samples would then be too early by the length of the suspension.
+   */
+  private detectJump(nowMs: number): void {
+    const offsetMs = this.env.wallMs() - nowMs;
+    if (Math.abs(offsetMs - this.ownOffsetMs) < JUMP_MS) return;
+    this.ownOffsetMs = offsetMs;
+    this.jumpedAtMs = Math.floor(nowMs);
+    this.pendingUntilMs = nowMs + PENDING_MS;
+    this.samples.clear();
+    this.computedFor = undefined;
+    for (const peer of this.peers()) {
+      this.send(peer, { kind: 'changed' });
+      this.probe(peer);
+    }
+  }
+
+  private checkSlots(isDue: boolean): void {
+    if (this.computedFor === undefined) this.compute();
+    const { offsets, checked } = this;
+    if (offsets === undefined) return;
+    const hasMoved =
+      checked === undefined || isFar(checked.earliestMs, offsets) || isFar(checked.latestMs, offsets);
+    if (!isDue && !hasMoved) return;
+    this.checked = offsets;
+    this.host.checkSlots();
+  }
+
+  private compute(): void {
+    const nodes = this.host.nodes();
+    const own = { earliestMs: this.ownOffsetMs, latestMs: this.ownOffsetMs };
+    const clocks = new Map<string | number, TimeBounds | undefined>();
+    for (const { nodeId, machine } of nodes) {
+      const key = machine || nodeId;
+      clocks.set(key, nodeId === this.host.nodeId() ? own : (clocks.get(key) ?? this.samples.get(nodeId)));
+    }
+    this.computedFor = nodes;
+    this.offsets = majorityBounds([...clocks.values()], this.ownOffsetMs);
+  }
+
+  private peers(): NodeId[] {
+    return this.host.nodes().flatMap(({ nodeId }) => (nodeId === this.host.nodeId() ? [] : [nodeId]));
+  }
+
+  private probe(peer: NodeId): void {
+    this.send(peer, { kind: 'probe', sentMs: this.env.monotonicMs() });
+  }
+
+  private send(peer: NodeId, message: ClockMessage): void {
+    this.host.send(peer, encodeClockMessage(message));
+  }
+}
+
+/**
+ * Combines one clock for each machine, undefined for a machine that doesn't answer. Bounds that are close together mean that a majority agrees.
+ * They are then reduced to the point closest to this node's own clock, which is read without a network delay.
+ */
+function majorityBounds(clocks: readonly (TimeBounds | undefined)[], ownMs: number): TimeBounds | undefined {
+  const known = clocks.filter((clock) => clock !== undefined);
+  const majority = Math.floor(clocks.length / 2) + 1;
+  if (known.length < majority) return undefined;
+  const bounds = {
+    earliestMs: known.map(({ earliestMs }) => earliestMs).sort((a, b) => b - a)[majority - 1]!,
+    latestMs: known.map(({ latestMs }) => latestMs).sort((a, b) => a - b)[majority - 1]!,
+  };
+  if (bounds.latestMs - bounds.earliestMs > STEP_THRESHOLD_MS) return bounds;
+  const agreedMs = clampTime(ownMs, bounds);
+  return { earliestMs: agreedMs, latestMs: agreedMs };
+}
+
+function isFar(timeMs: number, bounds: TimeBounds): boolean {
+  return Math.abs(timeMs - clampTime(timeMs, bounds)) > STEP_THRESHOLD_MS;
+}
