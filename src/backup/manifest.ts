@@ -56,7 +56,10 @@ const RUNS = 'runs/';
 export const PACKS = 'packs/';
 
 export async function writeManifest(store: BackupStore, manifest: Manifest): Promise<void> {
-  const name = new Date(manifest.throughMs).toISOString().replace(/:/g, '-');
+  // Names order the runs. After the cluster's clock was set back, a run must still be named later than the runs before it.
+  const newestMs = throughOf((await namesOf(store)).at(-1) ?? '');
+  const nameMs = newestMs > manifest.throughMs ? newestMs + 1 : manifest.throughMs;
+  const name = new Date(nameMs).toISOString().replace(/:/g, '-');
   await store.put(`${RUNS}${name}.json`, Buffer.from(JSON.stringify(manifest)));
 }
 

@@ -3,6 +3,7 @@
  *
  * An entry that is no longer in the stream can't be handed over; it stops being pending instead.
  */
+import { CLUSTER_CLOCK_LEVEL } from '../../cluster/features.js';
 import { array, bulk, type Reply } from '../../resp/reply.js';
 import type { EditableStream, Txn } from '../../slot/model/txn.js';
 import { type Integer, integerArgument, isWord } from '../arguments.js';
@@ -50,6 +51,7 @@ class Claim {
     readonly stream: EditableStream,
     private readonly args: Args,
     private readonly nowMs: number,
+    private readonly rules: number,
   ) {
     const group = groupAt(stream, args[2]!);
     if (group === undefined) throw noGroup(args[1]!, args[2]!);
@@ -72,6 +74,12 @@ class Claim {
     this.stream.write([...this.edits.changes(), groupRow(group), consumer]);
   }
 
+  /** A delivery may lie in the future after slot time was set back. */
+  private idleMs(deliveredMs: number): number {
+    const idleMs = this.nowMs - deliveredMs;
+    return this.rules >= CLUSTER_CLOCK_LEVEL ? Math.max(0, idleMs) : idleMs;
+  }
+
   private takeOne(id: StreamId, entry: Buffer | undefined, terms: Terms): Reply | 'gone' | undefined {
     const pending = this.edits.get(id);
     if (entry === undefined) {
@@ -80,7 +88,7 @@ class Claim {
       return 'gone';
     }
     if (pending === undefined && !terms.force) return undefined;
-    if (pending !== undefined && this.nowMs - pending.deliveredMs < terms.minIdleMs) return undefined;
+    if (pending !== undefined && this.idleMs(pending.deliveredMs) < terms.minIdleMs) return undefined;
     const before = pending?.deliveries ?? 1n;
     const deliveries = terms.deliveries ?? (terms.justIds ? before : before + 1n);
     this.edits.set(id, { consumer: this.args[3]!, deliveredMs: terms.deliveredMs, deliveries });
@@ -89,10 +97,10 @@ class Claim {
   }
 }
 
-function claimOn(txn: Txn, args: Args, nowMs: number): Claim {
+function claimOn(txn: Txn, args: Args, nowMs: number, rules: number): Claim {
   if (!isThere(txn, args[1]!, 'stream')) throw noGroup(args[1]!, args[2]!);
   const stream = txn.editStream(args[1]!);
-  const claim = new Claim(stream, args, nowMs);
+  const claim = new Claim(stream, args, nowMs, rules);
   tellIfNew(txn, args[1]!, stream, args[2]!, args[3]!);
   return claim;
 }
@@ -113,8 +121,8 @@ const xclaim = {
   arity: -6,
   ...traits('stream', ['write', 'fast']),
   keys: UPDATE_KEY,
-  write(txn, args, { nowMs }) {
-    const claim = claimOn(txn, args, nowMs);
+  write(txn, args, { nowMs, rules }) {
+    const claim = claimOn(txn, args, nowMs, rules);
     const { ids, lastId, terms } = claimOptions(args, nowMs);
     const taken = claim.take(ids, terms);
     const { group } = claim;
@@ -186,9 +194,9 @@ const xautoclaim = {
   ...traits('stream', ['write', 'fast']),
   keys: DELETE_KEY,
   validate: (args: Args) => void autoclaimOptions(args),
-  write(txn, args, { nowMs }) {
+  write(txn, args, { nowMs, rules }) {
     const { minIdleMs, from, count, justIds } = autoclaimOptions(args);
-    const claim = claimOn(txn, args, nowMs);
+    const claim = claimOn(txn, args, nowMs, rules);
     const terms = { minIdleMs, deliveredMs: nowMs, deliveries: undefined, force: false, justIds };
     const { taken, gone, next } = takeFrom(claim, from, count, terms);
     claim.finish();

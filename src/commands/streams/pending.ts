@@ -79,7 +79,7 @@ function list(stream: Stream, group: Buffer, options: PendingOptions, nowMs: num
   const found: Reply[] = [];
   if (count === 0) return array(found);
   for (const pending of pendingEntries(stream, group, consumer, ids, count)) {
-    if (nowMs - pending.deliveredMs >= minIdleMs) found.push(pendingReply(pending, nowMs));
+    if (Math.max(0, nowMs - pending.deliveredMs) >= minIdleMs) found.push(pendingReply(pending, nowMs));
     if (found.length === count) break;
   }
   return array(found);
