@@ -44,6 +44,8 @@ export const RANGE_CHECK_LEVEL = 7;
 export const SCRIPT_LEVEL_CHECK_LEVEL = 7;
 /** Nodes below it know neither the log entries nor the messages of the replica consistency check. */
 export const CONSISTENCY_CHECK_LEVEL = 7;
+/** Nodes below it don't report their wall clocks, and expect the stamps of a log never to decrease. */
+export const CLUSTER_CLOCK_LEVEL = 7;
 /** Nodes below it don't accept the mark of a traced request. */
 export const TRACES_LEVEL = 4;
 /** Nodes below it ignore users, and let every client do everything. */

@@ -34,6 +34,7 @@ import { openNodeEngine } from './disk/open-engine.js';
 import { DiskWatch, sampleSpaceDuringStart } from './disk/watch.js';
 import { Tracer } from './measures/tracer.js';
 import { HealthMonitor } from './peers/health-monitor.js';
+import { ClusterClock } from './peers/cluster-clock.js';
 import { HeartbeatContent } from './peers/heartbeat-content.js';
 import { NodeHeartbeat } from './peers/node-heartbeat.js';
 import { Outbox } from './peers/outbox.js';
@@ -84,6 +85,7 @@ export class Node implements SessionHost {
   readonly databases: NewDatabases;
   readonly channels: Channels;
   readonly checker: ConsistencyChecker;
+  readonly clusterClock: ClusterClock;
   /** The placement manager's slot, for the manager that this node carries. */
   readonly manager: ManagerReplica;
   readonly health: HealthMonitor;
@@ -145,9 +147,10 @@ export class Node implements SessionHost {
     const checking = { env, engine, replicas, transport: lane, node: this, fatal: world.fatal };
     this.checker = new ConsistencyChecker(checking);
     replicas.digests = this.checker.digests;
+    this.clusterClock = ClusterClock.of(env, this, lane);
     this.heartbeats = new HeartbeatContent(env, replicas, world.slowness);
     this.nodeHeartbeat = new NodeHeartbeat(env, settings.nodeHeartbeat, {
-      sendHeartbeat: () => this.sendHeartbeat(),
+      sendHeartbeat: () => this.heartbeatDue(),
       onGone: (peer) => this.peerDown(peer),
       onBack: (peer) => this.peerUp(peer),
     });
@@ -174,9 +177,9 @@ export class Node implements SessionHost {
         if (this.placementUp) this.placement?.report(report);
       },
     });
-    const { leaders, forwarder, reporter, channels, heartbeats, nodeHeartbeat, checker } = this;
+    const { leaders, forwarder, reporter, channels, clusterClock, heartbeats, nodeHeartbeat, checker } = this;
     const codec = createCodec({ encodeEntries, decodeEntries });
-    this.receivers = { channels, forwarder, heartbeats, nodeHeartbeat, replicas, snapshots, codec, checker };
+    this.receivers = { channels, checker, clusterClock, forwarder, heartbeats, nodeHeartbeat, replicas, snapshots, codec };
     const parts = { env, replicas, node: this, leaders, forwarder, reporter };
     this.health = new HealthMonitor({ ...parts, world, nodeHeartbeat });
     this.diskWatch = new DiskWatch({ ...parts, binlog, checkpointer, fatal: world.fatal });
@@ -219,7 +222,7 @@ export class Node implements SessionHost {
       binlog,
       pump,
       machineIn: (place) => node.view.costs.around(stateMachine, place),
-      ...{ settings: settings.slot, pool: new SharedPool(settings.slot) },
+      ...{ settings: settings.slot, pool: new SharedPool(settings.slot), notes },
       snapshots,
       post: (to, groupId, message) => node.outbox?.post(to, groupId, message),
       leaderHeard: (groupId, leader) => node.leaders.learn(groupId, leader),
@@ -233,8 +236,9 @@ export class Node implements SessionHost {
       isDown: (nodeId) => nodeId !== node.nodeId && !node.isReachable(nodeId),
       announceBusy: (forMs) => node.sendHeartbeat(forMs),
       featureLevel: () => node.topologyView.featureLevel,
+      clusterTime: (atMs) => node.clusterClock.timeAt(atMs),
       intervalOf: (groupId) => node.topologyView.intervalOf(groupId),
-      ...{ notes, rollbackGuard: world.rollbackGuard },
+      rollbackGuard: world.rollbackGuard,
     });
     const node: Node = new Node(
       world,
@@ -459,7 +463,7 @@ export class Node implements SessionHost {
   }
 
   private peerUp(peer: NodeId): void {
-    for (const part of [this.heartbeats, this.channels]) part.peerUp(peer);
+    for (const part of [this.clusterClock, this.heartbeats, this.channels]) part.peerUp(peer);
     this.carrierChanged(peer, false);
   }
 
@@ -467,6 +471,11 @@ export class Node implements SessionHost {
   private carrierChanged(peer: NodeId, isGone: boolean): void {
     const address = this.manager.groupId === undefined ? undefined : this.topologyView.managerAddress(peer);
     if (address !== undefined) this.placement?.carrierChanged?.(address, isGone);
+  }
+
+  private heartbeatDue(): void {
+    this.sendHeartbeat();
+    this.clusterClock.tick();
   }
 
   /** Sends a heartbeat to every peer. `busyMs` announces a long command, during which no heartbeat follows. */

@@ -9,11 +9,11 @@ import type { BinlogEntry } from '../storage/binlog/binlog.js';
 import { Admission } from './admission.js';
 import type { ApplyListener, LogPlace } from './apply/applier.js';
 import type { EntryRun, RunHost } from './apply/apply.js';
+import { ClockCorrection, type CorrectedSlot } from './clock-correction.js';
 import { ANY_KEY } from './model/txn.js';
 import { type AckQuestion, Acks } from './requests/acks.js';
 import { Proposals } from './requests/proposals.js';
 import type { Requests } from './requests/requests.js';
-import type { ServedSlot } from './requests/served-slot.js';
 import type { SlotChannels } from './slot-parts.js';
 import { DueKeys } from './state/due-keys.js';
 
@@ -23,6 +23,7 @@ export class Serving<R> implements ApplyListener<R> {
   readonly acks: Acks;
   readonly proposals: Proposals<R>;
   readonly dueKeys: DueKeys;
+  readonly clockCorrection: ClockCorrection<R>;
   private readContext = 0;
   /** The newest term that this replica led. */
   private ledTerm = 0;
@@ -30,7 +31,7 @@ export class Serving<R> implements ApplyListener<R> {
   private publishedIndex = 0;
 
   constructor(
-    private readonly slot: ServedSlot<R>,
+    private readonly slot: CorrectedSlot<R>,
     private readonly channels: SlotChannels,
   ) {
     const { settings, raft, clock, state } = slot;
@@ -39,6 +40,7 @@ export class Serving<R> implements ApplyListener<R> {
     this.acks = new Acks(raft, slot.descriptor.isAsync === true, settings.outstandingRequestsMax);
     this.proposals = new Proposals(slot, this.requests);
     this.dueKeys = new DueKeys(state, clock, this.proposals, slot, slot.shared.duePace);
+    this.clockCorrection = new ClockCorrection(slot, this.proposals, this.admission);
   }
 
   private sendInvalidations(): void {
@@ -144,6 +146,7 @@ export class Serving<R> implements ApplyListener<R> {
   follow(): void {
     this.slot.state.watches.readers.allChanged();
     this.slot.clock.follow();
+    this.clockCorrection.stop();
     this.proposals.follow();
     this.slot.state.locks.goByState();
     this.admission.refuseOpen('notLeader');
@@ -152,6 +155,7 @@ export class Serving<R> implements ApplyListener<R> {
   }
 
   close(): void {
+    this.clockCorrection.stop();
     this.admission.lockQueue.refuseAll('notLeader');
     this.slot.state.watches.readers.allChanged();
     this.sendInvalidations();

@@ -7,6 +7,7 @@ import type { Engine } from '../storage/engine/engine.js';
 import type { AsyncEvent } from './async/early-apply.js';
 import type { BlockedChannels } from './blocked/clients.js';
 import type { Checkpointer } from './checkpoint/checkpoint.js';
+import type { ClusterTime } from './model/cluster-time.js';
 import type { Group } from './model/group.js';
 import type { StateMachine } from './model/machine.js';
 import type { DigestStep } from './model/steps.js';
@@ -81,6 +82,8 @@ export interface SlotPeers<S> {
   announceBusy(forMs: number): void;
   /** The lowest feature level of the cluster's nodes (cluster/features.ts). */
   featureLevel(): number;
+  /** The time by the clocks of the cluster's machines, at a current reading of the monotonic clock. Without it a leader uses its own clock. */
+  readonly clusterTime?: ((atMs: number) => ClusterTime) | undefined;
   readonly snapshots: SlotSnapshots<S>;
 }
 

@@ -107,7 +107,7 @@ export class Slot<R>
     this.durableIndex = applied.index;
     this.stored = meta && { stateId: state.stateId, meta };
     this.tail = new LogTail(settings.logTailBytes, () => shared.slotCount, recovered);
-    this.clock = new SlotClock(env);
+    this.clock = new SlotClock(env, parts.peers.clusterTime);
     if (meta !== undefined) this.clock.observe(meta.timeMs);
     this.loader = new Loader(this, state);
     this.installs = new Installs(disks.engine, this);
@@ -254,6 +254,7 @@ export class Slot<R>
    */
   proposeWaiting(): void {
     if (this.mayBeReshaping && this.reshaping.isHeld) return;
+    if (this.wantsToPropose && this.serving.clockCorrection.check()) return;
     if (this.isLeaderUpToDate) this.serving.proposals.proposeAll();
   }
 
@@ -468,7 +469,7 @@ export class Slot<R>
   }
 
   entryApplied(entry: BinlogEntry, run: EntryRun<R> | undefined): void {
-    if (run !== undefined) this.clock.observe(run.entry.timeMs);
+    if (run !== undefined) this.serving.clockCorrection.applied(run.entry);
     if (run !== undefined && this.isLeader) this.shared.figures.keysExpired += run.expired;
     const first = run?.entry.groups[0];
     if (first?.kind === 'step' && first.step.kind === 'digest')
@@ -511,7 +512,8 @@ export class Slot<R>
     this.earlyApply?.replaced({ index, term });
     this.freezer.drop();
     this.state.replace(stateId, meta.keys, resident);
-    this.clock.observe(meta.timeMs);
+    if (meta.timeMs < this.clock.lastStampMs) this.clock.stepBack(meta.timeMs);
+    else this.clock.observe(meta.timeMs);
     this.applier.jumpTo({ index, term });
     this.durableIndex = index;
     this.stored = { stateId, meta };

@@ -51,7 +51,7 @@ export interface ReplicaHost extends SlotShares {
 
 export function slotServices(parts: ReplicasParts, host: ReplicaHost): SlotServices {
   const { env, settings, pump, binlog, engine, checkpointer } = parts;
-  const { snapshots, isDown, announceBusy, featureLevel, wakeClient } = parts;
+  const { snapshots, isDown, announceBusy, featureLevel, clusterTime, wakeClient } = parts;
   const pressure = host.diskPressure;
   const send = (from: NodeSlot, message: Message): void => {
     if (!pressure.holdsBack(message)) parts.post(nodeOf(message.to), from.descriptor.groupId, message);
@@ -62,7 +62,7 @@ export function slotServices(parts: ReplicasParts, host: ReplicaHost): SlotServi
     shared: host,
     pump,
     disks: { binlog, engine, checkpointer, pressure },
-    peers: { send, isDown, announceBusy, featureLevel, snapshots },
+    peers: { send, isDown, announceBusy, featureLevel, clusterTime, snapshots },
     channels: {
       publish: (groupId, notices) => parts.channels().tellAll(notices, groupId),
       keysAreFollowed: () => parts.channels().keysAreFollowed,

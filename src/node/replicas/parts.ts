@@ -5,6 +5,7 @@ import type { Reply } from '../../resp/reply.js';
 import type { Waiter } from '../../slot/blocked/clients.js';
 import type { Checkpointer } from '../../slot/checkpoint/checkpoint.js';
 import type { PartedEngine } from '../../slot/engine/parted-engine.js';
+import type { ClusterTime } from '../../slot/model/cluster-time.js';
 import type { StateMachine } from '../../slot/model/machine.js';
 import type { Pump } from '../../slot/pump.js';
 import type { SlotSettings } from '../../slot/slot.js';
@@ -39,6 +40,7 @@ export interface ReplicasParts extends DamageParts {
   readonly wakeClient: (groupId: number, waiter: Waiter) => boolean;
   readonly isDown: (nodeId: number) => boolean;
   readonly featureLevel: () => number;
+  readonly clusterTime?: (atMs: number) => ClusterTime;
   readonly intervalOf: TopologyView['intervalOf'];
   readonly announceBusy: (forMs: number) => void;
   readonly rollbackGuard?: RollbackGuard | undefined;

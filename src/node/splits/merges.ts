@@ -39,7 +39,7 @@ export function isMerged({ state }: NodeSlot, source: NodeSlot): boolean {
 export function canMerge(slot: NodeSlot, source: NodeSlot, clock: AliveClock): boolean {
   if (!areMergeable(slot, source)) return false;
   if (slot.state.own.expectedSource !== undefined) return true;
-  return areTogether(slot, source) && [slot, source].every((one) => haveCaughtUp(one, clock));
+  return areCompatible(slot, source) && [slot, source].every((one) => haveCaughtUp(one, clock));
 }
 
 /** Whether the two logs allow the merge: the ranges are adjacent, and neither slot takes part in another merge. PM's metadata may disagree. */
@@ -57,6 +57,11 @@ function haveCaughtUp(slot: NodeSlot, { aliveMs, monotonicMs }: AliveClock): boo
   // The members of an idle group send no replies, and would count as down.
   slot.wakeGroup();
   return slot.raft.peers.every((peer) => hasCaughtUp(peer, { lastIndex, aliveMs, nowMs: monotonicMs() }));
+}
+
+/** A slot whose time is about to be set back would pass the wrong time on to the other slot's keys. */
+function areCompatible(slot: NodeSlot, source: NodeSlot): boolean {
+  return areTogether(slot, source) && !slot.clock.isAhead && !source.clock.isAhead;
 }
 
 function areTogether(slot: NodeSlot, source: NodeSlot): boolean {
@@ -98,7 +103,7 @@ export async function merge(
     if (its.mergeTarget === undefined) {
       if (!(await leading.until(isAtRest, HELD_MS_MAX))) return;
       // The source's members were changed by a leader that didn't know of the merge. Cancel it until both groups are on the same nodes again.
-      if (!areTogether(slot, source))
+      if (!areCompatible(slot, source))
         return void slot.reshaping.propose({ kind: 'expectMerge', groupId: undefined });
       const target = { groupId: slot.descriptor.groupId, hasAll: false };
       if (!source.reshaping.propose({ kind: 'leave', target })) return;

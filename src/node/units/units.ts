@@ -178,7 +178,8 @@ export class Units implements UnitDriver {
   private async readFirst(home: Home, pending: PendingUnit, trials: readonly string[]): Promise<void> {
     for (let attempt = 0; attempt < READS_MAX; attempt++) {
       const parts = this.partsOf(home, [pending]);
-      if (parts === undefined) break;
+      // While the coordinator's time is ahead, other slots' keys would look expired. Locks wait until it is corrected.
+      if (parts === undefined || home.slot.clock.isAhead) break;
       const outcome = await new ReadRun({ ...parts, mayWrite: trials.length > 0 }).run();
       if (outcome === 'changed') continue;
       if (outcome === 'writes') {

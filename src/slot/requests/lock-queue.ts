@@ -111,7 +111,8 @@ export class LockQueue<R> {
     one.newestLock ??= this.locks.newest;
     if (wanted === undefined && passesLocks(group)) return true;
     if (this.sessions.has(session)) return false;
-    if (wanted !== undefined && this.isClosed && !this.locks.hasUnit(wanted.step.unit)) return false;
+    const isClosed = this.isClosed || this.slot.clock.isAhead;
+    if (wanted !== undefined && isClosed && !this.locks.hasUnit(wanted.step.unit)) return false;
     if (kind === 'read') return !this.isHidden(group, one.newestLock);
     if (this.pause !== undefined && this.pause.unit !== wanted?.step.unit) return false;
     if (wanted !== undefined && this.isWantedBefore(wanted)) return false;
@@ -238,7 +239,7 @@ export class LockQueue<R> {
   }
 
   /** Checks all waiting requests again, in order. A reentrant call leaves the work to the call that is under way. */
-  private checkAll(): void {
+  checkAll(): void {
     const isUnderWay = this.unchecked.length > 0;
     this.unchecked = new Queue([...this.takeWaiting(() => true), ...this.unchecked]);
     if (isUnderWay) return;

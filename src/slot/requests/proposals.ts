@@ -118,6 +118,14 @@ export class Proposals<R> implements ClockEntries {
     return result.kind === 'accepted';
   }
 
+  /** Proposes an entry without commands with this stamp, and returns its index; undefined if Raft rejects it now. */
+  proposeClock(timeMs: number): number | undefined {
+    const result = this.append(timeMs, []);
+    if (result.kind !== 'accepted') return undefined;
+    this.newestIndex = result.index;
+    return result.index;
+  }
+
   /**
    * Appends an entry, preceded by the slot's range if the log does not hold that yet. The topology's range is right here: this leader has applied
    * all entries of earlier terms, and none of them was a split or merge.

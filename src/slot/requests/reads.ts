@@ -1,7 +1,7 @@
 /**
  * Runs reads: at once if nothing holds them up, otherwise when their read index is known and applied.
  *
- * A read sees one time and one state: its time is fixed at its first run, and after a page fault it runs again from the start. A read that
+ * A read sees one time and one state: its time is fixed at its first run, unless slot time is set back, and after a page fault it runs again from the start. A read that
  * relies on the lease is answered only if the lease still holds after it has run: then no other leader can have written before the state
  * was read, however long the process was paused. A read that outlasts the lease asks Raft again, and its result counts if this member has
  * led all the while.
@@ -24,6 +24,8 @@ const IN_USE_MS = 100;
 
 export class Reads<R> {
   private saidInUseAtMs = Number.NEGATIVE_INFINITY;
+  /** True from when slot time went back until the reads that waited for a later stamp have been released. */
+  private hasGoneBack = false;
 
   constructor(
     private readonly slot: ServedSlot<R>,
@@ -72,14 +74,22 @@ export class Reads<R> {
   }
 
   private sayInUse(nowMs: number): void {
-    if (nowMs - this.saidInUseAtMs < IN_USE_MS) return;
+    if (Math.abs(nowMs - this.saidInUseAtMs) < IN_USE_MS) return;
     this.saidInUseAtMs = nowMs;
     this.slot.wakeGroup();
   }
 
+  /** Called when slot time went back: a stamp that a read waits for may now be hours away. */
+  clockWentBack(): void {
+    this.hasGoneBack = true;
+  }
+
   /** Runs the reads that may run on a state applied up to `appliedIndex`, until the turn of the event loop is used up. */
   serve(appliedIndex: number): void {
-    const runnable = this.requests.takeRunnable(appliedIndex, this.slot.clock.lastStampMs);
+    const stampMs = this.hasGoneBack ? Number.POSITIVE_INFINITY : this.slot.clock.lastStampMs;
+    this.hasGoneBack = false;
+    const runnable = this.requests.takeRunnable(appliedIndex, stampMs);
+    for (const read of runnable) read.untilStampMs = 0;
     let at = 0;
     while (at < runnable.length) {
       this.run(runnable[at++]!);
@@ -119,7 +129,7 @@ export class Reads<R> {
   private run(read: TakenRead<R>): void {
     if (read.seen !== undefined) return this.requests.settleRead(read, { kind: 'done', replies: read.seen });
     if (this.lockQueue.isLate(read.request)) return this.askAnew(read);
-    read.nowMs ??= this.slot.clock.nowMs();
+    read.nowMs = Math.min(read.nowMs ?? Number.POSITIVE_INFINITY, this.slot.clock.nowMs());
     try {
       const replies = this.repliesTo(read.request.group, read.nowMs, read.ranges ?? NO_RANGES, read);
       if (read.leased && !this.leaseHolds()) this.confirm(read, replies);

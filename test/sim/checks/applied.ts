@@ -2,7 +2,9 @@
  * State-machine safety, seen from the state machine: the first to apply (group, index) fixes its term and bytes; everybody else must
  * match, in order, without a gap, and never beyond what he knows committed. Slot time never goes back along the log.
  */
+
 import { crc32c } from '@node-rs/crc32';
+import { CLUSTER_CLOCK_LEVEL } from '../../../src/cluster/features.js';
 import type { NodeSlot } from '../../../src/node/world/node-slot.js';
 import { decodeMembershipStep } from '../../../src/raft/membership.js';
 import { type CommandEntry, decodeEntry } from '../../../src/slot/model/entry.js';
@@ -100,7 +102,9 @@ export class Applied {
     // A leader's first entry and a configuration carry no stamp.
     const entry = kind === 'command' ? decodeEntry(data) : undefined;
     const timeMs = entry?.timeMs ?? before;
-    if (timeMs < before)
+    // Only an entry without commands may set slot time back (src/slot/clock-correction.ts).
+    const mayStepBack = entry?.groups.length === 0 && entry.rules >= CLUSTER_CLOCK_LEVEL;
+    if (timeMs < before && !mayStepBack)
       this.tell.fail(`group ${groupId}: slot time goes back from ${before} to ${timeMs} at entry ${index}`);
     list.push({ term, timeMs, checksum });
     if (kind === 'configuration') this.countStep(data);

@@ -9,6 +9,7 @@ import type { NodeSlot } from '../../../src/node/world/node-slot.js';
 import type { NodeSettings } from '../../../src/node/world/settings.js';
 import type { NodeObserver } from '../../../src/node/world/world.js';
 import type { Message } from '../../../src/raft/message.js';
+import { decodeClockMessage } from '../../../src/rpc/clock-codec.js';
 import type { RaftCodec } from '../../../src/rpc/codec.js';
 import { decodeHeartbeat } from '../../../src/rpc/heartbeat-codec.js';
 import type { Lane } from '../../../src/rpc/transport.js';
@@ -114,7 +115,7 @@ export class Oracles {
     if (lane === 'snapshot') tell.counted(`snapshot ${decodeSnapshotMessage(bytes).kind}`);
     if (lane === 'snapshotAck') tell.counted(`snapshot ${decodeSnapshotAck(bytes).kind}`);
     if (!RAFT_LANES.has(lane)) return;
-    if (decodeHeartbeat(bytes) !== undefined) return;
+    if (decodeHeartbeat(bytes) !== undefined || decodeClockMessage(bytes) !== undefined) return;
     for (const { groupId, message } of this.parts.codec.decodeFrames(bytes)) {
       this.durability.said(groupId, message);
       this.parts.said?.(groupId, message);
