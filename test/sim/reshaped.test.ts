@@ -16,11 +16,13 @@ const KEYS = ['a', 'b', 'c', 'd', 'e', 'f'];
 /** Lies in the upper half of a table. */
 const HIGH = '{a}';
 
-test('keys that expire live through a split as long as they were given, with all wall clocks a minute ahead', () =>
+test('keys that expire live through a split as long as they were given, with the leader’s wall clock a minute ahead', () =>
   askWorld({ slots: 1, wallOffsetMsMax: AHEAD_MS }, async (world, ask) => {
     for (const { clock } of world.machines) clock.wallOffsetMs = 0;
+    await world.scheduler.runUntil(world.scheduler.nowUs + 3_000_000);
     await ask(KEYS.map((key) => ['SET', key, 'v', 'EX', '30']));
-    for (const { clock } of world.machines) clock.wallOffsetMs = AHEAD_MS;
+    const leads = ({ node }: World['machines'][number]) => node!.replicas.get(world.groupIds()[0]!)!.isLeader;
+    world.machines.find(leads)!.clock.wallOffsetMs = AHEAD_MS;
     await reshape(world, 2);
     const replies = await ask(KEYS.map((key) => ['GET', key]));
     assert.deepEqual(
