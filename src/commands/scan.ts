@@ -158,26 +158,56 @@ const randomkey = {
   arity: 1,
   ...traits('keyspace', ['readonly']),
   policy: { request: 'all_shards', response: 'special' },
-  read(view, _args, { random }) {
-    if (view.isByRange) return randomName(view, random);
-    const first = keyFrom(view, ALL_HASHES);
-    if (first === undefined) return NULL;
-    // Where the slot's last key stands isn't known: a position beyond it shows that it is lower.
-    let end = POSITIONS;
-    for (;;) {
-      const position = Math.floor(random.float() * end);
-      const found = keyFrom(view, { from: position });
-      if (found !== undefined) return bulk(found);
-      end = position;
-    }
-  },
+  way: 'sample',
+  // The node may continue the search, which must not find the keys of the client's later writes.
+  holdsNext: true,
+  read: (view, _args, { random }) => randomKey(view, random),
+  readAlone: (view, _args, { random }) => randomKeyWithinLimit(view, random),
 } as const satisfies ReadRow;
+
+type Scannable = Pick<View, 'scan' | 'isByRange'>;
+
+/** RANDOMKEY gives up after this many pages without a live key. Most of its pages have one key. */
+const EMPTY_PAGES_MAX = 256;
+
+class TooManyExpired extends Error {}
+
+/** Like `randomKey`, but may return null among many expired keys. The client's node then searches on in small steps (node/routing/keys-walk.ts). */
+function randomKeyWithinLimit(view: View, random: Random): Reply {
+  let emptyPages = 0;
+  const scan = (walk: Walk): ScanPage => {
+    const page = view.scan(walk);
+    if (page.keys.length === 0 && ++emptyPages > EMPTY_PAGES_MAX) throw new TooManyExpired();
+    return page;
+  };
+  try {
+    return randomKey({ scan, isByRange: view.isByRange }, random);
+  } catch (thrown) {
+    if (!(thrown instanceof TooManyExpired)) throw thrown;
+    const key = view.longLivedKey?.();
+    return key !== undefined && view.get(key) !== undefined ? bulk(key) : NULL;
+  }
+}
+
+function randomKey(view: Scannable, random: Random): Reply {
+  if (view.isByRange) return randomName(view, random);
+  const first = keyFrom(view, ALL_HASHES);
+  if (first === undefined) return NULL;
+  // Where the slot's last key stands isn't known: a position beyond it shows that it is lower.
+  let end = POSITIONS;
+  for (;;) {
+    const position = Math.floor(random.float() * end);
+    const found = keyFrom(view, { from: position });
+    if (found !== undefined) return bulk(found);
+    end = position;
+  }
+}
 
 /**
  * At each character one of those that go on from here, by chance: names lie where people put them, so that one that is made up would nearly
  * always find the same neighbours.
  */
-function randomName(view: View, random: Random): Reply {
+function randomName(view: Scannable, random: Random): Reply {
   let start = '';
   for (;;) {
     const { from, to } = namesWith(start);
@@ -199,12 +229,12 @@ const CHOSEN_FROM = 100;
 const ALL_HASHES = { from: 0 } as const;
 
 /** The first live key of a part. */
-function keyFrom(view: View, part: Pick<Walk, 'from' | 'to'>): Buffer | undefined {
+function keyFrom(view: Scannable, part: Pick<Walk, 'from' | 'to'>): Buffer | undefined {
   for (const { keys } of pagesOf(view, { ...part, count: 1 })) if (keys[0] !== undefined) return keys[0].key;
   return undefined;
 }
 
-function* pagesOf(view: View, walk: Walk): Iterable<ScanPage> {
+function* pagesOf(view: Scannable, walk: Walk): Iterable<ScanPage> {
   let from: ScanPosition | undefined = walk.from;
   while (from !== undefined) {
     const page: ScanPage = view.scan({ ...walk, from });

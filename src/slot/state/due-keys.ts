@@ -3,7 +3,7 @@
  *
  * One entry removes a bounded number of keys, and only a few if it also has clients' commands. When more are due, such as a million that expire
  * together, the node's slots take turns with entries that do nothing else, and pause in between, so that clients have most of the event loop.
- * Expired keys are invisible meanwhile.
+ * Expired keys are invisible meanwhile. Reads may ask for such entries too, but only for one at a time, and DBSIZE only for the first few.
  */
 import type { Env } from '../../env.js';
 
@@ -15,6 +15,8 @@ import type { SlotState } from './state.js';
 const REST_TIMES = 3;
 /** The pause is never longer than this: the node may have been held up by something else. */
 const REST_MS_MAX = 500;
+/** If expired keys are left after this many entries that only remove them, the slot has a backlog. */
+const BACKLOG_SWEEPS = 3;
 
 /** Lets a node's slots take turns at removing expired keys, with pauses in between. */
 export class DuePace {
@@ -62,6 +64,12 @@ export class DueKeys {
   /** True when the last entry left some keys that were due. */
   private isBehind = false;
   private hasTurn = false;
+  /** True while an entry that only removes expired keys is under way. */
+  private isSweeping = false;
+  /** The number of such entries since the last time that no expired key was left. */
+  private sweeps = 0;
+  /** True if a read needs a later stamp than that of the entry under way. */
+  private isStampWanted = false;
 
   constructor(
     private readonly state: SlotState,
@@ -74,8 +82,12 @@ export class DueKeys {
   /** Called when a read met a key that has expired and isn't removed: a later entry will remove it. False: only the leader can log one. */
   wantClock(): boolean {
     if (!this.host.isLeader) return false;
-    if (this.isBehind) this.entries.wantSweep();
-    else this.entries.wantClock();
+    if (!this.isBehind) this.entries.wantClock();
+    else if (this.isSweeping && !this.isSwept) this.isStampWanted = true;
+    else {
+      this.isSweeping = true;
+      this.entries.wantSweep();
+    }
     this.host.wake();
     return true;
   }
@@ -96,18 +108,32 @@ export class DueKeys {
   }
 
   private takeTurn(): boolean {
-    if (this.hasTurn || !this.pace.takeTurn()) return false;
+    if ((this.isSweeping && !this.isSwept) || !this.pace.takeTurn()) return false;
     this.hasTurn = true;
     return true;
   }
 
   entryApplied(): void {
-    if (this.hasTurn && this.entries.isSweptAt(this.host.applier.index)) {
-      this.hasTurn = false;
-      this.pace.turnEnded();
-    }
+    if (this.isSweeping && this.isSwept) this.sweepEnded();
     this.isBehind = this.expiry.nextMs <= this.clock.lastStampMs;
+    if (!this.isBehind) this.sweeps = 0;
+    this.expiry.hasBacklog = this.sweeps >= BACKLOG_SWEEPS;
+    if (this.isStampWanted && !this.isSweeping) {
+      this.isStampWanted = false;
+      this.wantClock();
+    }
     if (this.isBehind) this.checkDue();
+  }
+
+  private sweepEnded(): void {
+    this.isSweeping = false;
+    this.sweeps++;
+    if (this.hasTurn) this.pace.turnEnded();
+    this.hasTurn = false;
+  }
+
+  private get isSwept(): boolean {
+    return this.entries.isSweptAt(this.host.applier.index);
   }
 
   private get expiry(): ExpiryWindow {

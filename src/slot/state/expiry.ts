@@ -35,6 +35,8 @@ export const EXPIRIES_KEPT = 4096;
 const START: Due = { expireAtMs: 0, name: '' };
 
 export class ExpiryWindow {
+  /** True while so many keys have expired that no read should wait for their removal (due-keys.ts). */
+  hasBacklog = false;
   /** Entries that came in order, as most do from the engine. Those before index `at` are consumed. */
   private inOrder: Due[] = [];
   private at = 0;
