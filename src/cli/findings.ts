@@ -20,6 +20,10 @@ export interface NodeProbe {
         readonly reasons: readonly string[];
         /** How far its clock is ahead of this machine's. */
         readonly clockAheadMs: number;
+        /** How far its clock is ahead of the clocks of a majority of the cluster's machines. */
+        readonly clockOffsetMs?: number;
+        /** The same for the time of the slot that it leads and that is furthest off. */
+        readonly slotTimeOffsetMs?: number;
         readonly isDiskLow: boolean;
       }
     | undefined;
@@ -57,14 +61,27 @@ export function findingsOf(
   for (const reason of http?.reasons ?? [])
     findings.push({ kind: 'bad', text: `${who} takes no clients: ${reason}` });
   if (http?.isDiskLow) findings.push({ kind: 'bad', text: `${who}: its disk is nearly full` });
-  const aheadMs = http?.clockAheadMs ?? 0;
-  if (Math.abs(aheadMs) > CLOCK_MS_MAX) {
-    const [seconds, way] = [Math.round(Math.abs(aheadMs) / 1000), aheadMs > 0 ? 'ahead of' : 'behind'];
-    findings.push({ kind: 'look', text: `${who}: its clock is ${seconds} s ${way} this machine's` });
-  }
+  for (const text of clockFindings(http)) findings.push({ kind: 'look', text: `${who}: ${text}` });
   if (http === undefined) {
     const text = `${who}: its HTTP port ${node.httpPort} can't be reached from here, so clock and disk were not looked at`;
     findings.push({ kind: 'look', text });
   }
   return findings.length > 0 ? findings : [{ kind: 'ok', text: `${who}: ports, clients, clock, disk` }];
+}
+
+function clockFindings(http: NodeProbe['http']): readonly string[] {
+  const offsets = [
+    ['its clock', http?.clockAheadMs, "this machine's"],
+    ['its clock', http?.clockOffsetMs, "most machines' clocks, which expiry follows: check its time service"],
+    [
+      'the time of a slot that it leads',
+      http?.slotTimeOffsetMs,
+      "most machines' clocks, and is being corrected",
+    ],
+  ] as const;
+  return offsets.flatMap(([what, aheadMs = 0, reference]) => {
+    if (Math.abs(aheadMs) <= CLOCK_MS_MAX) return [];
+    const way = aheadMs > 0 ? 'ahead of' : 'behind';
+    return [`${what} is ${Math.round(Math.abs(aheadMs) / 1000)} s ${way} ${reference}`];
+  });
 }

@@ -18,6 +18,11 @@ export async function probe(
   return { http, ports: Object.fromEntries(ports.map((port, at) => [port, reached[at]])) };
 }
 
+/** The value of a metric without labels; 0 if the node is too old to have it. */
+function gaugeIn(metrics: string, name: string): number {
+  return Number(new RegExp(`^${name} (\\S+)$`, 'm').exec(metrics)?.[1] ?? 0);
+}
+
 async function askHttp(host: string, port: number, env: Pick<Env, 'wallMs'>): Promise<NodeProbe['http']> {
   const at = `http://${host.includes(':') ? `[${host}]` : host}:${port}`;
   try {
@@ -31,6 +36,8 @@ async function askHttp(host: string, port: number, env: Pick<Env, 'wallMs'>): Pr
     return {
       reasons: status === 'ok' ? [] : reasons,
       clockAheadMs: Number.isNaN(itsMs) ? 0 : itsMs - nowMs,
+      clockOffsetMs: 1000 * gaugeIn(metrics, 'talus_clock_offset_seconds'),
+      slotTimeOffsetMs: 1000 * gaugeIn(metrics, 'talus_slot_time_offset_seconds'),
       isDiskLow: /^talus_disk_low 1$/m.test(metrics),
     };
   } catch {

@@ -44,6 +44,7 @@ export function nodeMetrics(node: Node, figures: ProcessFigures): Registry {
   );
   electionMetric(metric, node);
   healthMetrics(metric, node);
+  clockMetrics(metric, node);
   poolMetrics(metric, node);
   metric('requests_outstanding', 'Requests taken and not answered', () =>
     sum((slot) => slot.requests.outstanding),
@@ -103,6 +104,18 @@ function healthMetrics(metric: AddMetric, node: Node): void {
   metric('replication_lag_entries', 'Most log entries that such a voter lacks', () => largest('lagEntries'));
   metric('ready', '1 while /readyz reports that the node is ready', () =>
     node.readiness.reasons().length === 0 ? 1 : 0,
+  );
+}
+
+function clockMetrics(metric: AddMetric, node: Node): void {
+  const offsetOf = (timeMs: number): number => Math.round(node.clusterClock.offsetOf(timeMs)) / 1000;
+  metric('clock_offset_seconds', "How far this machine's clock is ahead of most machines' clocks", () =>
+    offsetOf(node.wallMs()),
+  );
+  metric('slot_time_offset_seconds', 'The same for the time of the slot led here that is furthest off', () =>
+    [...node.replicas.all]
+      .map((slot) => (slot.isLeader ? offsetOf(slot.clock.nowMs()) : 0))
+      .reduce((most, one) => (Math.abs(one) > Math.abs(most) ? one : most), 0),
   );
 }
 
