@@ -27,10 +27,11 @@ export interface Policy {
  * Which slots a command goes to, where the keys among its arguments don't say it:
  * - `walk`: one after the other, as its cursor says (SCAN);
  * - `names`: all of them, each by many small reads (KEYS);
+ * - `sample`: all of them, and if none finds a key, one after the other by many small reads (RANDOMKEY);
  * - `range`: one after the other, until there is enough (TALUS.RANGE);
  * - `databases`: all slots of all numbered databases (FLUSHALL).
  */
-export type Way = 'walk' | 'names' | 'range' | 'databases';
+export type Way = 'walk' | 'names' | 'sample' | 'range' | 'databases';
 
 /**
  * What a command is to a transaction, where MULTI doesn't simply queue it:
@@ -136,6 +137,8 @@ export interface ReadRow extends SlotRow {
   validate?(args: Args): void;
   /** `scripts`: for the few that run some. */
   read(view: View, args: Args, ctx: ReadContext, scripts: ScriptEngine): Reply;
+  /** Replaces `read` outside transactions and scripts, where the command need not finish in one step. */
+  readAlone?(view: View, args: Args, ctx: ReadContext): Reply;
 }
 
 export interface WriteRow extends SlotRow {

@@ -107,6 +107,7 @@ function read(view: View, argv: Args, ctx: ReadContext, scripts: ScriptEngine): 
   const refused = refusal(request);
   if (refused !== undefined) return refused;
   try {
+    if (isRead(row) && row.readAlone !== undefined && ctx.isAlone) return row.readAlone(view, argv, ctx);
     return isRead(row) ? row.read(view, argv, ctx, scripts) : hasReason(view, argv, keys, row.waits!);
   } catch (thrown) {
     return failure(thrown);

@@ -17,7 +17,7 @@ import { array, error, integer, NULL, OK, type Reply } from '../../resp/reply.js
 import { isByRange, type Slots, slotOfKey } from '../../slot/model/layout.js';
 import type { Interval } from '../../slot/model/position.js';
 import { replyTo } from './answers.js';
-import { walkKeys } from './keys-walk.js';
+import { findAnyKey, walkKeys } from './keys-walk.js';
 import type { RouteOutcome } from './route.js';
 import { namesMatching, slotOfCursor, slotsWith } from './scan-road.js';
 
@@ -122,6 +122,10 @@ export function runParts(
   /** Restarts the whole read after a part was refused as `moved`. False: it was not restarted, and the refusal is the answer. */
   restart: () => boolean,
 ): void {
+  const finish = (outcome: RouteOutcome, all: readonly RouteOutcome[] = [outcome]): void => {
+    const isMoved = isRead(row) && all.some((one) => one.kind === 'refused' && one.why === 'moved');
+    if (!isMoved || !restart()) answer(replyTo(outcome));
+  };
   gather(
     plan.parts,
     ({ argv }, at, ended) => {
@@ -129,8 +133,10 @@ export function runParts(
       else ask(at, argv, ended);
     },
     (outcomes) => {
-      const isMoved = isRead(row) && outcomes.some((one) => one.kind === 'refused' && one.why === 'moved');
-      if (!isMoved || !restart()) answer(replyTo(merge(row, plan, outcomes, random)));
+      const merged = merge(row, plan, outcomes, random);
+      const foundNone = row.way === 'sample' && merged.kind === 'done' && merged.replies[0]?.kind === 'null';
+      if (foundNone) findAnyKey({ count: plan.parts.length, isByRange, ask }, random, finish);
+      else finish(merged, outcomes);
     },
   );
 }

@@ -93,7 +93,7 @@ export interface View {
   shortText(key: Buffer): string | undefined;
   /** Names keys that the run will need, so that one fault loads them together. */
   prefetch(keys: readonly Buffer[]): void;
-  /** The number of live keys in the slot. */
+  /** The number of keys in the slot. It includes expired keys while thousands of them wait to be removed (state/due-keys.ts). */
   size(): number;
   /** Starts tracking changes to these keys for WATCH. Returns the token that the transaction presents later (requests/guard.ts). */
   watch(keys: readonly Buffer[]): string;
@@ -107,6 +107,8 @@ export interface View {
   readonly isByRange: boolean;
   /** The next keys of a walk. A short or empty page is not the end: only `next` shows that. */
   scan(walk: Walk): ScanPage;
+  /** A key that is likely to outlive the others; it may not exist. Replicas may differ in this, so no logged command may use it. */
+  longLivedKey?(): Buffer | undefined;
   /** The number that stands for a name in a SCAN cursor (state/cursors.ts). */
   cursorOf(name: string): number;
   /** undefined: this replica doesn't know the cursor, or not any more. */
@@ -231,6 +233,8 @@ export interface ReadContext {
    * position in it.
    */
   readonly random: Random;
+  /** True for a read that is not part of a transaction. */
+  readonly isAlone?: boolean;
   /** The user whose rights limit a script's calls; undefined: no limit. */
   readonly user?: ScriptUser | undefined;
 }

@@ -154,7 +154,14 @@ export class Reads<R> {
     else
       for (const argv of group.commands) {
         const at = replies.length;
-        const rules = new ReadRules(this.slot.env.random, seeded, nowMs, at, group.users?.[at]);
+        const rules = new ReadRules(
+          this.slot.env.random,
+          seeded,
+          nowMs,
+          at,
+          group.users?.[at],
+          group.kind === 'lone',
+        );
         replies.push(this.slot.machine.read(view, argv, rules));
       }
     const { figures } = this.slot.shared;
@@ -180,6 +187,8 @@ export class Reads<R> {
       if (!this.slot.serving.dueKeys.wantClock())
         return this.requests.settleRead(read, { kind: 'refused', why: 'notLeader' });
       read.untilStampMs = need.untilMs;
+      // A count of keys may have its stamp already, and must not run again before more keys are removed.
+      read.index = this.slot.applier.index + 1;
       this.requests.runAgain(read);
       return;
     }
@@ -217,6 +226,7 @@ class ReadRules implements ReadContext {
     readonly nowMs: number,
     private readonly position: number,
     readonly user: ScriptUser | undefined,
+    readonly isAlone = false,
   ) {}
 
   get random(): Random {

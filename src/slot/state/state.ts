@@ -30,6 +30,7 @@ import {
 import { DirtyRecords } from './dirty-records.js';
 import { type Due, type DueVerdict, EXPIRIES_KEPT, type ExpiryWindow, readExpiries } from './expiry.js';
 import { KeyNames, type LoadedNames, namesPin } from './key-names.js';
+import { LongestLived } from './longest-lived.js';
 import { OwnKeys } from './own-keys.js';
 import { type FrozenPages, type PageOfGeneration, PagePool, type Pinned } from './page-pool.js';
 import type { Evicted } from './pool-figures.js';
@@ -71,6 +72,7 @@ export class SlotState {
   readonly locks = new KeyLocks();
   /** The part of the table's keys that it has. */
   readonly own = new OwnKeys();
+  readonly longestLived = new LongestLived();
   readonly order: RecordOrder;
   readonly names: KeyNames;
   readonly cachedRecords = new Map<string, CachedRecord>();
@@ -187,6 +189,7 @@ export class SlotState {
     const own = record && keep(record);
     const cached = this.order.record(before?.name ?? name, own, before?.storedExpireAtMs, before);
     this.keys += (record === undefined ? 0 : 1) - (before?.record === undefined ? 0 : 1);
+    this.longestLived.changed(cached.name, record);
     const dueMs = dueOf(record);
     if (dueMs !== undefined) {
       this.usesExpiry = true;
@@ -209,6 +212,7 @@ export class SlotState {
     this.keys = 0;
     this.complete = true;
     this.expiry.clear();
+    this.longestLived.clear();
     this.internal.moved();
   }
 

@@ -124,6 +124,13 @@ export abstract class BaseView implements View, PageReader {
     return this.pageOf(overlay === undefined ? page.rows : this.merge(page, walk, overlay), page.next, walk);
   }
 
+  longLivedKey(): Buffer | undefined {
+    const { longestLived, own } = this.state;
+    const key = longestLived.name === undefined ? undefined : keyOf(longestLived.name);
+    // A split may have moved the key to another slot.
+    return key !== undefined && (own.all === undefined || hasKey(own.all, key)) ? key : undefined;
+  }
+
   cursorOf(name: string): number {
     return this.state.order.cursors.of(name);
   }
@@ -347,7 +354,7 @@ export class ReadView extends BaseView {
   }
 
   size(): number {
-    if (mayHoldDeadKeys(this.state, this.nowMs)) this.wantClock();
+    if (!this.state.expiry.hasBacklog && mayHoldDeadKeys(this.state, this.nowMs)) this.wantClock();
     return this.state.keys;
   }
 
