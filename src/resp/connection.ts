@@ -26,6 +26,7 @@ import { Outgoing } from './outgoing.js';
 import { ProtocolError, RequestParser } from './parser.js';
 import { error, type Reply } from './reply.js';
 import type { Answered } from './reply-batcher.js';
+import type { ReplySharing } from './reply-sharing.js';
 import { ReplyWriter } from './writer.js';
 
 export type { ConnectionOptions, RequestHandler } from './handler.js';
@@ -130,6 +131,10 @@ export class Connection {
   /** Large replies that all clients together have not read yet. Checked before another one is made. */
   get heldReplies(): HeldReplies {
     return this.turns.held;
+  }
+
+  get replySharing(): ReplySharing | undefined {
+    return this.turns.sharing;
   }
 
   /** Requests that were taken up and whose replies have not been given to the stream. */

@@ -8,6 +8,7 @@
 import { type Env, TURN_BUDGET_MS } from '../env.js';
 import { HeldReplies } from './held-replies.js';
 import { ReplyBatcher } from './reply-batcher.js';
+import { ReplySharing } from './reply-sharing.js';
 import { UnreadGrants } from './unread.js';
 
 /** Most requests of one turn: some milliseconds of work. */
@@ -24,6 +25,8 @@ export class FairScheduler {
   readonly unread = new UnreadGrants();
   /** Holds back requests whose replies may be large. */
   readonly held: HeldReplies;
+  /** Lets identical reads share a large reply. */
+  readonly sharing: ReplySharing | undefined;
   private left: number;
   /** How long the turn had lasted when clients' share of it began. */
   private beganMs = 0;
@@ -42,9 +45,11 @@ export class FairScheduler {
     private readonly atItsEnd: (run: () => void) => void = deferOnce,
     /** Env.turnMs. */
     private readonly turnMs: () => number = () => 0,
-    after: Env['after'] = () => ({ cancel: () => {} }),
+    /** Without timers, no request is held back in order to share a reply. */
+    after?: Env['after'],
   ) {
-    this.held = new HeldReplies(after);
+    this.held = new HeldReplies(after ?? (() => ({ cancel: () => {} })));
+    this.sharing = after && new ReplySharing(after);
     this.left = requestsMax;
     this.batcher = new ReplyBatcher(deferOnce);
   }
