@@ -111,6 +111,8 @@ export interface RowBase {
   readonly otherDatabase?: OtherDatabase;
   /** What its client has sent behind it waits for its answer: it reads all of a table, or changes what later commands find. */
   readonly holdsNext?: boolean;
+  /** True for a read whose reply depends on chance: two clients must not be given the same one. */
+  readonly isRandom?: boolean;
   /** May be asked in RESP2 by a client that listens to channels. */
   readonly whileListening?: boolean;
   /** Its own reply goes by the mode that it sets (CLIENT REPLY). */

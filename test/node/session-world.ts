@@ -162,7 +162,12 @@ export class SessionWorld {
       this.publish(epoch + 1, [...tables, table(number, `${number}`, 1, hash)]);
   };
 
-  connect(port: Port = 'plain', host = this.host): Client {
+  /** Clients of one server share `turns`. */
+  connect(
+    port: Port = 'plain',
+    host = this.host,
+    turns = new FairScheduler((run) => void setImmediate(run)),
+  ): Client {
     const stream = new FakeStream();
     const id = ++this.nextId;
     const options = {
@@ -170,7 +175,7 @@ export class SessionWorld {
       remoteAddress: `127.0.0.1:${50_000 + id}`,
       localAddress: '127.0.0.1:9221',
       limits: DEFAULT_CONNECTION_LIMITS,
-      turns: new FairScheduler((run) => void setImmediate(run)),
+      turns,
     };
     let session!: ClientSession;
     const connection = new Connection(stream, options, (one) => {
@@ -185,7 +190,11 @@ export class SessionWorld {
     this.fleet.leads(nodeId, 2, of.groups[slotOf(of, key)]!.groupId);
   }
 
+  /** The number of requests that slots have executed. */
+  served = 0;
+
   private serve({ groupId, request }: LocalCall): void {
+    this.served++;
     let slot = this.slots.get(groupId);
     if (slot === undefined) {
       slot = new FakeSlot(1000);

@@ -40,3 +40,18 @@ test('who reads nothing holds nobody up for ever', async () => {
   held.changed(-1000);
   assert.equal(ran, 1);
 });
+
+test('requests whose time is up together enter in separate turns of the event loop', () => {
+  const timers: (() => void)[] = [];
+  const held = new HeldReplies((_ms, run) => {
+    timers.push(run);
+    return { cancel: () => {} };
+  }, 100);
+  held.changed(1000);
+  let ran = 0;
+  for (let count = 0; count < 3; count++) held.admit(() => ran++);
+  for (const expected of [1, 2, 3]) {
+    for (const run of timers.splice(0)) run();
+    assert.equal(ran, expected);
+  }
+});

@@ -268,6 +268,7 @@ function finiteArgument(bytes: Buffer) {
 
 const hrandfield = {
   name: 'hrandfield',
+  isRandom: true,
   summary: 'Returns one or more random fields from a hash.',
   since: '6.2.0',
   level: 1,

@@ -123,6 +123,7 @@ const smembers = {
 
 const srandmember = {
   name: 'srandmember',
+  isRandom: true,
   summary: 'Returns one or multiple random members from a set.',
   since: '1.0.0',
   level: 1,

@@ -188,6 +188,7 @@ const zremrangebylex = removeRow('zremrangebylex', '2.8.9', 'members', (args) =>
 
 const zrandmember = {
   name: 'zrandmember',
+  isRandom: true,
   summary: 'Returns one or more random members from a sorted set.',
   since: '6.2.0',
   level: 1,

@@ -21,6 +21,7 @@ import { LOADING, NOT_AUTHENTICATED } from '../routing/answers.js';
 import type { SessionQueue } from '../routing/session-queue.js';
 import type { BlockedClient } from './blocked/client.js';
 import type { CurrentTable } from './current-table.js';
+import { runLargeRead } from './large-reads.js';
 import type { Listener } from './listener.js';
 import { databaseAt, named } from './other-database.js';
 import { denialOf } from './permission.js';
@@ -41,6 +42,7 @@ export interface Client {
   readonly slots: SlotRequests;
   readonly authenticated: boolean;
   readonly isGone: boolean;
+  readonly readsHere: boolean;
   describe(asking: Args): string;
   /** Runs a command, starting at the first gate. */
   execute(argv: Args, answer: Answer): 'go' | 'hold';
@@ -193,12 +195,11 @@ export const GATES: readonly Gate[] = [
   {
     name: 'room',
     while: 'always, for reads whose replies may be large',
-    exit: 'it waits while clients leave much unread',
+    exit: 'it waits while clients leave much unread, or shares the reply of an identical read',
     kind: 'does',
     isActive: always,
     concerns: (row) => isRead(row) && !row.flags.includes('fast'),
-    pass: (client, request, answer) =>
-      client.connection.heldReplies.admit(() => client.runOnSlots(request, answer)) ? undefined : 'hold',
+    pass: runLargeRead,
   },
 ];
 
