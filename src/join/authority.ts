@@ -26,6 +26,11 @@ const DAY_MS = 86_400_000;
 const BACKDATED_MS = DAY_MS;
 /** The authority's own certificate is never renewed, so it has to outlive the machines. */
 const AUTHORITY_MS = 30 * 365 * DAY_MS;
+/**
+ * The authority is valid from this date at the latest, and for its full lifetime after it. So a cluster that was founded with a wrong clock
+ * still trusts its authority once the clock is corrected.
+ */
+const AUTHORITY_EPOCH_MS = Date.UTC(2025, 0, 1);
 const MEMBER_MS = 365 * DAY_MS;
 export const MARK_BYTES = 16;
 
@@ -37,8 +42,8 @@ export async function makeAuthority(nowMs: number): Promise<CertifiedKey> {
     subject: `Talus cluster ${randomBytes(8).toString('hex')}`,
     subjectKey: publicKey,
     authorityKey: privateKey,
-    fromMs: nowMs - BACKDATED_MS,
-    untilMs: nowMs + AUTHORITY_MS,
+    fromMs: Math.min(nowMs - BACKDATED_MS, AUTHORITY_EPOCH_MS),
+    untilMs: Math.max(nowMs, AUTHORITY_EPOCH_MS) + AUTHORITY_MS,
   });
   return { certificate, key: pemOf(privateKey) };
 }
@@ -63,11 +68,11 @@ export async function issueCertificate(
   return { certificate, key: pemOf(privateKey) };
 }
 
-/** True when a third of the certificate's life or less is left. */
+/** True when a third of the certificate's life or less is left, or if it is not valid yet: it was issued while the clock was ahead. */
 export function isToBeRenewed(certificate: string | Buffer, nowMs: number): boolean {
   const { validFrom, validTo } = new X509Certificate(certificate);
   const [fromMs, untilMs] = [Date.parse(validFrom), Date.parse(validTo)];
-  return (untilMs - nowMs) * 3 <= untilMs - fromMs;
+  return nowMs < fromMs || (untilMs - nowMs) * 3 <= untilMs - fromMs;
 }
 
 /** A short fingerprint in tickets: the first half of the SHA-256 of the authority's certificate. */

@@ -3,25 +3,30 @@
  *
  * Loaded when one is made, which is at the first start and once in some months: the library takes a tenth of a second.
  */
-import { type KeyObject, randomBytes, sign, X509Certificate } from 'node:crypto';
+import { createHash, type KeyObject, randomBytes, sign, X509Certificate } from 'node:crypto';
 import { AsnConvert, OctetString } from '@peculiar/asn1-schema';
 import {
   AlgorithmIdentifier,
   AttributeTypeAndValue,
   AttributeValue,
+  AuthorityKeyIdentifier,
   BasicConstraints,
   Certificate,
   Extension,
   Extensions,
   GeneralName,
+  id_ce_authorityKeyIdentifier,
   id_ce_basicConstraints,
   id_ce_keyUsage,
   id_ce_subjectAltName,
+  id_ce_subjectKeyIdentifier,
+  KeyIdentifier,
   KeyUsage,
   KeyUsageFlags,
   Name,
   RelativeDistinguishedName,
   SubjectAlternativeName,
+  SubjectKeyIdentifier,
   SubjectPublicKeyInfo,
   TBSCertificate,
   Validity,
@@ -55,30 +60,50 @@ export function writeCertificate(wanted: Wanted): string {
     issuer: authority === undefined ? subject : subjectOf(authority),
     validity: new Validity({ notBefore: new Date(fromMs), notAfter: new Date(untilMs) }),
     subject,
-    subjectPublicKeyInfo: AsnConvert.parse(
-      subjectKey.export({ type: 'spki', format: 'der' }),
-      SubjectPublicKeyInfo,
-    ),
-    extensions: extensionsOf(authority === undefined, wanted.dnsName),
+    subjectPublicKeyInfo: publicKeyInfo(subjectKey),
+    extensions: extensionsOf(wanted),
   });
   const signature = sign('sha256', Buffer.from(AsnConvert.serialize(tbsCertificate)), authorityKey);
   const whole = new Certificate({ tbsCertificate, signatureAlgorithm, signatureValue: bufferOf(signature) });
   return new X509Certificate(Buffer.from(AsnConvert.serialize(whole))).toString();
 }
 
-function extensionsOf(isAuthority: boolean, dnsName: string | undefined): Extensions {
+function extensionsOf({ authority, subjectKey, dnsName }: Wanted): Extensions {
+  const isAuthority = authority === undefined;
+  const subjectId = computeKeyId(subjectKey);
+  const keyIdentifier = new KeyIdentifier(isAuthority ? subjectId : authorityKeyId(authority));
   const extension = (extnID: string, critical: boolean, value: object): Extension =>
     new Extension({ extnID, critical, extnValue: new OctetString(AsnConvert.serialize(value)) });
   const use = isAuthority ? KeyUsageFlags.keyCertSign : KeyUsageFlags.digitalSignature;
   const extensions = [
     extension(id_ce_basicConstraints, true, new BasicConstraints({ cA: isAuthority })),
     extension(id_ce_keyUsage, true, new KeyUsage(use)),
+    extension(id_ce_subjectKeyIdentifier, false, new SubjectKeyIdentifier(subjectId)),
+    extension(id_ce_authorityKeyIdentifier, false, new AuthorityKeyIdentifier({ keyIdentifier })),
   ];
   if (dnsName !== undefined) {
     const names = new SubjectAlternativeName([new GeneralName({ dNSName: dnsName })]);
     extensions.push(extension(id_ce_subjectAltName, false, names));
   }
   return new Extensions(extensions);
+}
+
+function publicKeyInfo(key: KeyObject): SubjectPublicKeyInfo {
+  return AsnConvert.parse(key.export({ type: 'spki', format: 'der' }), SubjectPublicKeyInfo);
+}
+
+/** The SHA-1 of the public key, as RFC 5280 suggests in section 4.2.1.2. It only helps verifiers to find the issuer. */
+function computeKeyId(key: KeyObject): ArrayBuffer {
+  const bits = new Uint8Array(publicKeyInfo(key).subjectPublicKey);
+  return bufferOf(createHash('sha1').update(bits).digest());
+}
+
+/** The identifier that the authority's certificate states. Authorities of older releases state none. */
+function authorityKeyId(authority: X509Certificate): ArrayBuffer {
+  const { extensions } = AsnConvert.parse(authority.raw, Certificate).tbsCertificate;
+  const stated = extensions?.find(({ extnID }) => extnID === id_ce_subjectKeyIdentifier);
+  if (stated === undefined) return computeKeyId(authority.publicKey);
+  return AsnConvert.parse(stated.extnValue.buffer, SubjectKeyIdentifier).buffer;
 }
 
 function named(commonName: string): Name {

@@ -3,8 +3,9 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { readFile, rename, writeFile } from 'node:fs/promises';
-import type { Env, Timer } from '../env.js';
+import type { Env } from '../env.js';
 import { MEMBER_NAME } from '../rpc/credentials.js';
+import { pollFile } from '../rpc/secret-files.js';
 import { decodeText } from '../written-by-people.js';
 import { issueCertificate, isToBeRenewed } from './authority.js';
 
@@ -15,7 +16,8 @@ export interface CertificateFiles {
   readonly tlsCaKeyFile?: string | undefined;
 }
 
-const CHECK_EVERY_MS = 3_600_000;
+/** A corrected clock can make the certificate invalid at any moment. */
+const CHECK_EVERY_MS = 10_000;
 
 /** Renews the certificate if it is due. Processes call it before they first read the files: after a long stop the old one may have expired. */
 export async function renewCertificate(files: CertificateFiles, nowMs: number): Promise<boolean> {
@@ -26,6 +28,8 @@ export async function renewCertificate(files: CertificateFiles, nowMs: number): 
   const isOurs = own.subjectAltName?.includes(MEMBER_NAME) ?? false;
   if (!isOurs || !isToBeRenewed(own.toString(), nowMs)) return false;
   const authority = { certificate: await read(tlsCaFile), key: await read(tlsCaKeyFile) };
+  // A clock from before the authority existed is wrong, and would replace a good certificate with an expired one.
+  if (nowMs < Date.parse(new X509Certificate(authority.certificate).validFrom)) return false;
   const next = await issueCertificate(authority, own.subject.replace(/^CN=/, ''), nowMs);
   const shown = next.certificate + authority.certificate;
   // One file for both changes at once; two are read again until they fit.
@@ -37,25 +41,17 @@ export async function renewCertificate(files: CertificateFiles, nowMs: number): 
   return true;
 }
 
-/** Looks once an hour; returns a function that ends this. rpc/secret-files.ts notices the new content of the files. */
+/** Checks the certificate every few seconds; returns a function that ends this. rpc/secret-files.ts notices the new content of the files. */
 export function keepCertificate(files: CertificateFiles, env: Env): () => void {
-  let timer: Timer | undefined;
-  let isOver = false;
-  const lookLater = (): void => {
-    timer = env.after(CHECK_EVERY_MS, async () => {
-      try {
-        await renewCertificate(files, env.wallMs());
-      } catch (error) {
-        env.log.warn('the certificate could not be renewed', { why: String(error) });
-      }
-      if (!isOver) lookLater();
-    });
-  };
-  if (files.tlsCaKeyFile !== undefined) lookLater();
-  return () => {
-    isOver = true;
-    timer?.cancel();
-  };
+  if (files.tlsCaKeyFile === undefined) return () => {};
+  const renew = async (): Promise<void> => void (await renewCertificate(files, env.wallMs()));
+  return pollFile(
+    env,
+    'the certificate could not be renewed',
+    files.tlsCertFile ?? '',
+    renew,
+    CHECK_EVERY_MS,
+  );
 }
 
 async function replaceFile(path: string, text: string): Promise<void> {

@@ -24,8 +24,8 @@ export interface RespServerOptions {
   readonly limits: ConnectionLimits;
   /** Lowers the limit on the replies that all clients together leave unread. */
   readonly unreadBytesMax?: number;
-  /** If set, only TLS is accepted. */
-  readonly tls?: tls.TlsOptions;
+  /** If set, only TLS is accepted. A function is called for each connection, and returns a new object once the certificate has changed. */
+  readonly tls?: tls.TlsOptions | (() => tls.TlsOptions);
   readonly env: Pick<Env, 'after' | 'defer' | 'log' | 'turnMs'>;
   /** Connection ids, unique over the listeners of a process. */
   readonly nextConnectionId: () => number;
@@ -158,7 +158,15 @@ export class RespServer {
         const reading = readShared(accepted);
         if (this.admit(reading.socket)) this.serve(reading);
       });
-    const listener = tls.createServer({ handshakeTimeout: TLS_HANDSHAKE_MS, ...secure, ...common });
+    const current = typeof secure === 'function' ? secure : () => secure;
+    let shown = current();
+    const listener = tls.createServer({ handshakeTimeout: TLS_HANDSHAKE_MS, ...shown, ...common });
+    // This must run before the server's own listener, which starts the handshake.
+    listener.prependListener('connection', () => {
+      if (current() === shown) return;
+      shown = current();
+      listener.setSecureContext(shown);
+    });
     // The raw socket, before any handshake.
     listener.on('connection', (socket: net.Socket) => this.admit(socket));
     listener.on('secureConnection', (socket: tls.TLSSocket) => this.serve(readAsStream(socket)));

@@ -33,7 +33,7 @@ export function followSecretFiles(files: SecretFiles, security: Security, env: E
 }
 
 function followToken(file: string, security: Security, env: Env): () => void {
-  return lookAgain(env, 'the cluster token stays as it was', file, async () => {
+  return pollFile(env, 'the cluster token stays as it was', file, async () => {
     const text = decodeText(await readFile(file)).trim();
     if (security.renewToken(text)) env.log.info('cluster token changed', { file, tokens: marksOf(text) });
   });
@@ -45,19 +45,26 @@ function followCertificates(
   env: Env,
 ): () => void {
   const read = async (file: string): Promise<Buffer> => Buffer.from(decodeText(await readFile(file)));
-  return lookAgain(env, 'the certificates stay as they were', files.cert, async () => {
+  return pollFile(env, 'the certificates stay as they were', files.cert, async () => {
     const [ca, cert, key] = await Promise.all([read(files.ca), read(files.cert), read(files.key)]);
     if (!security.renewCertificates({ ca, cert, key })) return;
     env.log.info('certificates changed', { file: files.cert, until: new X509Certificate(cert).validTo });
   });
 }
 
-function lookAgain(env: Env, asItWas: string, file: string, look: () => Promise<void>): () => void {
+/** Calls `look` every few seconds, and returns a function that stops this. An error is logged once, with the message `asItWas`. */
+export function pollFile(
+  env: Env,
+  asItWas: string,
+  file: string,
+  look: () => Promise<void>,
+  everyMs = LOOK_EVERY_MS,
+): () => void {
   let trouble = '';
   let timer: Timer | undefined;
   let ended = false;
   const lookLater = (): void => {
-    timer = env.after(LOOK_EVERY_MS, async () => {
+    timer = env.after(everyMs, async () => {
       try {
         await look();
         trouble = '';
