@@ -10,6 +10,7 @@ import { setLogger } from '@grpc/grpc-js';
 import { destination, type Logger, pino } from 'pino';
 import type { Log } from './env.js';
 import { lockFolder } from './folder-lock.js';
+import { LOG_BUFFER_BYTES_MAX, limitLog } from './log-limit.js';
 import { closeToOthers, createPrivately } from './private-folder.js';
 
 export interface ProcessFolder {
@@ -35,7 +36,8 @@ export async function openProcessFolder(options: ProcessFolderOptions): Promise<
   await closeToOthers(dataDir);
   const pidFile = join(dataDir, 'pid');
   const target = options.logTo === 'file' ? join(dataDir, 'log') : 2;
-  const lines = destination({ dest: target, sync: true, append: true });
+  const lines = destination({ dest: target, sync: true, append: true, maxLength: LOG_BUFFER_BYTES_MAX });
+  limitLog(lines, target === 2 ? undefined : target);
   // A log that can't be written, for want of room most of all, must not stop what it tells of.
   lines.on('error', () => {});
   const logger = pino({ level: options.logLevel, base: { process: options.process } }, lines);
