@@ -5,11 +5,12 @@
 import type { Command } from 'commander';
 import { z } from 'zod';
 import { collect, loadConfig } from '../config.js';
-import { pause, silentLog } from '../env.js';
+import { type Log, pause, silentLog } from '../env.js';
 import { maxOf } from '../lists.js';
 import { AdminClient, type AdminClientOptions, AdminError } from '../rpc/admin-client.js';
 import type { AdminCluster } from '../rpc/admin-wire.js';
 import { type Security, securityOf } from '../rpc/credentials.js';
+import { followSecretFiles, type SecretFiles } from '../rpc/secret-files.js';
 import { systemEnv } from '../system-env.js';
 import { ADDRESS } from '../written-by-people.js';
 import { ownCluster } from './machine-folder.js';
@@ -25,9 +26,15 @@ import { startedManagers } from './start-folder.js';
 
 const DEFAULT_PM = '127.0.0.1:9300';
 
+const WARNINGS_TO_STDERR: Log = {
+  ...silentLog,
+  warn: (message, fields) => void process.stderr.write(`talus: ${message}: ${JSON.stringify(fields)}\n`),
+};
+
 const clientSchema = z.object({
   pm: z.array(z.string().regex(ADDRESS, 'host:port')).min(1).default([DEFAULT_PM]),
   clusterToken: z.string().min(1).optional().meta({ secret: true }),
+  clusterTokenFile: z.string().optional(),
   tlsCertFile: z.string().optional(),
   tlsKeyFile: z.string().optional(),
   tlsCaFile: z.string().optional(),
@@ -43,10 +50,12 @@ export function addClientOptions(command: Command): Command {
 }
 
 /** How to reach the PM that the options and the environment name, or else the cluster that this machine belongs to, or that of `npm start`. */
-export async function clientOptions(options: Readonly<Record<string, unknown>>): Promise<AdminClientOptions> {
+export async function clientOptions(
+  options: Readonly<Record<string, unknown>>,
+): Promise<AdminClientOptions & { readonly files: SecretFiles }> {
   const own = await defaultsFor(options);
   const config = loadConfig(clientSchema, { flags: { ...own, ...options }, env: process.env });
-  return { addresses: config.pm, security: securityOf(config), env: systemEnv(silentLog) };
+  return { addresses: config.pm, security: securityOf(config), env: systemEnv(silentLog), files: config };
 }
 
 /** Returns the PM addresses and the credentials that this machine adds to the operator's options. */
@@ -62,16 +71,18 @@ async function defaultsFor(options: Readonly<Record<string, unknown>>): Promise<
   return { pm: own.pm, ...missingCredentials(own, options) };
 }
 
-/** Runs `use` with a client for that PM. */
+/** Runs `use` with a client for that PM. The token and the certificates are reloaded from their files meanwhile. */
 export async function withAdmin<T>(
   options: Readonly<Record<string, unknown>>,
   use: (client: AdminClient, security: Security) => Promise<T>,
 ): Promise<T> {
   const reach = await clientOptions(options);
   const client = new AdminClient(reach);
+  const stopReloading = followSecretFiles(reach.files, reach.security, systemEnv(WARNINGS_TO_STDERR));
   try {
     return await use(client, reach.security);
   } finally {
+    stopReloading();
     client.close();
   }
 }

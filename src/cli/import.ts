@@ -80,9 +80,15 @@ async function run(source: string, options: Options): Promise<void> {
 }
 
 function sourceAddress(source: string, options: Options): ServerAddress {
-  const { passwordFile } = options;
-  const address = withTls(parseAddress(source), options);
-  return passwordFile === undefined ? address : { ...address, password: readSecretFile(passwordFile) };
+  return withCredentials(parseAddress(source), options, options.passwordFile);
+}
+
+function withCredentials(address: ServerAddress, files: TlsOptions, passwordFile?: string): ServerAddress {
+  const reload: NonNullable<ServerAddress['reload']> = () => ({
+    tls: withTls(address, files).tls!,
+    password: passwordFile === undefined ? address.password : readSecretFile(passwordFile),
+  });
+  return { ...address, ...reload(), reload };
 }
 
 function importOptions(options: Options, from: ServerAddress | undefined): ImportOptions {
@@ -122,10 +128,10 @@ export function targetAddress(
   passwordFile?: string,
   table?: string,
 ): ServerAddress {
-  const address = withTls(parseAddress(to), options);
+  const address = withCredentials(parseAddress(to), options, passwordFile);
   if (passwordFile === undefined) return address;
   const owner = table === undefined || /^\d+$/.test(table) ? undefined : table;
-  return { ...address, user: address.user ?? owner, password: readSecretFile(passwordFile) };
+  return { ...address, user: address.user ?? owner };
 }
 
 async function copyFile(copy: Import, path: string, line: ProgressLine): Promise<void> {

@@ -32,7 +32,7 @@ import { awakeMs, latelyAwakeMs, systemEnv } from '../system-env.js';
 import { EarlyHost } from './clients/early-host.js';
 import { admitGuarded } from './clients/protected-mode.js';
 import { ClientSession, type Port } from './clients/session.js';
-import { clientTls } from './clients/tls.js';
+import { type ClientTls, followClientTls } from './clients/tls.js';
 import { addressOf, admitDataFolder, type Ports, portsOf } from './disk/admission.js';
 import { bootstrap, bootstrapNotes } from './disk/bootstrap.js';
 import { type EngineFolder, engineOf, type NodeDisk, suspectEngine } from './disk/engine-life.js';
@@ -66,7 +66,7 @@ export interface ManagerCarrier {
   readonly slot: MetadataSlot;
   readonly env: Env;
   readonly security: Security;
-  readonly clientCertificate: ShownCertificate | undefined;
+  readonly clientCertificate: (() => ShownCertificate) | undefined;
   readonly registrationKey: string;
   clusterId(): string;
   topology(): Topology;
@@ -132,6 +132,7 @@ class NodeProcess {
   private readonly security: Security;
   private readonly endSecretFiles: () => void;
   private readonly endRenewals: () => void;
+  private clientTls: ClientTls | undefined;
   private readonly servers: RespServer[] = [];
   private connectionId = 0;
   private node!: Node;
@@ -184,7 +185,8 @@ class NodeProcess {
       await readTopology(nodeFiles(config.dataDir)),
       config.databases,
     );
-    const tls = clientTls(config);
+    this.clientTls = followClientTls(config, env);
+    const tls = this.clientTls?.current;
     for (const [port, kind] of [
       [this.ports.resp, 'plain'],
       [this.ports.cluster, 'cluster'],
@@ -245,9 +247,10 @@ class NodeProcess {
     await this.http?.close();
     this.endRenewals();
     this.endSecretFiles();
+    this.clientTls?.stop();
   }
 
-  private async carrier(clientCertificate: ShownCertificate | undefined): Promise<ManagerCarrier> {
+  private async carrier(clientCertificate: ManagerCarrier['clientCertificate']): Promise<ManagerCarrier> {
     const { env, security, node, disk } = this;
     return {
       ...{ env, security, slot: node.manager, clientCertificate },
@@ -342,7 +345,7 @@ class NodeProcess {
     return transport;
   }
 
-  private async listen(port: number, kind: Port, tls: TlsOptions | undefined): Promise<RespServer> {
+  private async listen(port: number, kind: Port, tls: (() => TlsOptions) | undefined): Promise<RespServer> {
     const { config, env } = this;
     const { settings } = this.host.view;
     const server = new RespServer({

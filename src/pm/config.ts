@@ -32,6 +32,7 @@ export const pmConfigSchema = z.object({
     .describe('where metadata is kept: embedded, or etcd://host:port,.../prefix'),
   etcdUsername: z.string().optional().describe('user name at etcd'),
   etcdPassword: z.string().optional().describe('password at etcd').meta({ secret: true }),
+  etcdPasswordFile: z.string().optional(),
   bootstrapNodes: z
     .int()
     .min(1)

@@ -33,7 +33,7 @@ export interface Carrier {
   readonly env: Env;
   readonly security: Security;
   /** The certificate of the client port, if that uses TLS. The HTTP port shows it: browsers are more likely to trust it than the cluster's own. */
-  readonly clientCertificate: ShownCertificate | undefined;
+  readonly clientCertificate: (() => ShownCertificate) | undefined;
   /** The key that the node registers with. */
   readonly registrationKey: string;
   /** Empty before the node has registered. */

@@ -60,7 +60,7 @@ export interface PmParts {
   /** The cluster of the node that carries this PM; empty before it has registered. */
   readonly clusterId?: () => string;
   /** The certificate that the HTTP port shows. Absent: the process's own for gRPC, if it has one. */
-  readonly httpCertificate?: ShownCertificate | undefined;
+  readonly httpCertificate?: (() => ShownCertificate) | undefined;
   readonly pmProcess?: HomeService['pmProcess'];
   /** Sends PM's address to a node that has no session here. Absent: no node gets it. */
   readonly sendAddress?: typeof tellPmAddress;
@@ -106,7 +106,7 @@ export async function startPmServer(config: ServerSettings, parts: PmParts): Pro
   if (parts.exchangeAddresses) serveAddresses(server, security, parts.exchangeAddresses);
   const httpPort = config.httpPort ?? (config.port === 0 ? 0 : port + 1);
   const more: OpsHttpOptions['more'] = (request, response) => site.http.take(request, response);
-  const shown = (): ShownCertificate | undefined => parts.httpCertificate ?? security.tls;
+  const shown = (): ShownCertificate | undefined => parts.httpCertificate?.() ?? security.tls;
   const certificate = shown() && (() => shown()!);
   const http = await startOpsHttp({ host, port: httpPort, ...health, more, certificate }).catch(
     async (error: unknown) => {

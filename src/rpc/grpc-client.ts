@@ -3,6 +3,7 @@
  * placement. Deadlines are absolute and come from the caller's clock; nothing is retried here or below.
  */
 import {
+  type ChannelCredentials,
   Client,
   type ClientDuplexStream,
   Metadata,
@@ -31,15 +32,15 @@ const CHANNEL_OPTIONS = {
 export type CallerSecurity = Pick<Security, 'channelCredentials' | 'callMetadata'>;
 
 export class GrpcClient {
-  private readonly client: Client;
+  private channel: { readonly client: Client; readonly credentials: ChannelCredentials };
+  private isClosed = false;
 
   constructor(
     private readonly service: ServiceDefinition,
-    address: string,
+    private readonly address: string,
     private readonly security: CallerSecurity,
   ) {
-    const credentials = withoutAddressAsServerName(security.channelCredentials);
-    this.client = new Client(grpcTarget(address), credentials, CHANNEL_OPTIONS);
+    this.channel = this.connect();
   }
 
   /** Rejects with a ServiceError. `deadlineMs` is wall-clock time; `headers` go with the call. */
@@ -82,7 +83,24 @@ export class GrpcClient {
   }
 
   close(): void {
-    this.client.close();
+    this.isClosed = true;
+    this.channel.client.close();
+  }
+
+  /** A channel keeps the certificates that it was created with, so it is replaced when they change. Calls that have started continue. */
+  private get client(): Client {
+    if (!this.isClosed && this.channel.credentials !== this.security.channelCredentials) {
+      this.channel.client.close();
+      this.channel = this.connect();
+    }
+    return this.channel.client;
+  }
+
+  private connect(): GrpcClient['channel'] {
+    const { address, security } = this;
+    const credentials = withoutAddressAsServerName(security.channelCredentials);
+    const client = new Client(grpcTarget(address), credentials, CHANNEL_OPTIONS);
+    return { client, credentials: security.channelCredentials };
   }
 
   private method(name: string): MethodDefinition<unknown, never> {

@@ -12,6 +12,17 @@ export interface ServerAddress {
   readonly password: string | undefined;
   /** A number, or a table's name. */
   readonly database: string | undefined;
+  /** Reads the credentials from their files again. It is called for each connection: a live import may outlast a password or a certificate. */
+  readonly reload?: () => Pick<ServerAddress, 'tls' | 'password'>;
+}
+
+/** Returns the address with the current content of its credential files, or unchanged while these are unusable. */
+export function withCurrentCredentials(address: ServerAddress): ServerAddress {
+  try {
+    return { ...address, ...address.reload?.() };
+  } catch {
+    return address;
+  }
 }
 
 const DEFAULT_PORT = 6379;

@@ -4,7 +4,7 @@
 import type { Socket } from 'node:net';
 import { ReplyDecoder } from '../resp/decoder.js';
 import type { Reply } from '../resp/reply.js';
-import { type ServerAddress, shown } from './address.js';
+import { type ServerAddress, shown, withCurrentCredentials } from './address.js';
 import { isPassing, Refused } from './asker.js';
 import { type Argv, encodeCommands } from './commands.js';
 import { openSocket, reasonOf } from './socket.js';
@@ -30,7 +30,8 @@ export class Client {
   private end: Error | undefined;
 
   /** Connects, shows the password, and selects the address's database. */
-  static async open(address: ServerAddress): Promise<Client> {
+  static async open(server: ServerAddress): Promise<Client> {
+    const address = withCurrentCredentials(server);
     const client = new Client(await openSocket(address), shown(address));
     try {
       await client.introduce(address);

@@ -2,7 +2,7 @@
  * The link to a master, as one of its replicas: login, the position to go on from, and then what the master sends.
  */
 import type { Socket } from 'node:net';
-import { type ServerAddress, shown } from './address.js';
+import { type ServerAddress, shown, withCurrentCredentials } from './address.js';
 import { type Argv, encodeCommands } from './commands.js';
 import { type ReplicaItem, ReplicaStream } from './replica-stream.js';
 import { LinkBroken, openSocket, reasonOf } from './socket.js';
@@ -25,7 +25,8 @@ export class Source {
   receivedBytes = 0;
   private brokenBy: string | undefined;
 
-  static async open(address: ServerAddress): Promise<Source> {
+  static async open(server: ServerAddress): Promise<Source> {
+    const address = withCurrentCredentials(server);
     const source = new Source(await openSocket(address), shown(address));
     try {
       await source.introduce(address);

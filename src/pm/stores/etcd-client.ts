@@ -13,7 +13,8 @@ export interface EtcdStoreOptions {
   /** Lifetime of the leader's lease: how long the key of a dead leader stays. At least 2. */
   readonly leaseSeconds?: number;
   readonly username?: string;
-  readonly password?: string;
+  /** A function is called whenever the client logs in. */
+  readonly password?: string | (() => string);
 }
 
 type HostPolicy = ReturnType<NonNullable<NonNullable<IOptions['faultHandling']>['host']>>;
@@ -60,8 +61,15 @@ export function clientOptions(options: EtcdStoreOptions): IOptions {
       'grpc.max_receive_message_length': RECEIVE_BYTES_MAX,
     },
     faultHandling: { host: () => CALL_ALWAYS },
-    ...(options.username !== undefined
-      ? { auth: { username: options.username, password: options.password ?? '' } }
-      : {}),
+    ...(options.username !== undefined ? { auth: loginOf(options.username, options.password ?? '') } : {}),
+  };
+}
+
+function loginOf(username: string, password: string | (() => string)): NonNullable<IOptions['auth']> {
+  return {
+    username,
+    get password() {
+      return typeof password === 'string' ? password : password();
+    },
   };
 }

@@ -3,6 +3,7 @@
  */
 import { join } from 'node:path';
 import type { Env } from '../../env.js';
+import { readSecretFile } from '../../written-by-people.js';
 import type { PmConfig } from '../config.js';
 import type { MetadataStore } from '../store.js';
 import { EmbeddedStore } from './embedded.js';
@@ -16,8 +17,19 @@ export async function openStore(config: PmConfig, env: Env): Promise<MetadataSto
     prefix,
     env,
     ...(config.etcdUsername === undefined ? {} : { username: config.etcdUsername }),
-    ...(config.etcdPassword === undefined ? {} : { password: config.etcdPassword }),
+    ...(config.etcdPassword === undefined ? {} : { password: passwordOf(config, config.etcdPassword) }),
   });
+}
+
+/** Returns a function that reads the password's file again, if it has one. An unreadable file keeps the last password. */
+function passwordOf({ etcdPasswordFile }: PmConfig, first: string): () => string {
+  let password = first;
+  return () => {
+    try {
+      if (etcdPasswordFile !== undefined) password = readSecretFile(etcdPasswordFile);
+    } catch {}
+    return password;
+  };
 }
 
 export function embeddedFolder({ dataDir }: Pick<PmConfig, 'dataDir'>): string {
