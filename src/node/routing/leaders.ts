@@ -11,6 +11,7 @@ import type { Leadership } from './forwarder.js';
 const ASK_EVERY_MS = 50;
 /** How long a report of "no leader" holds: longer than an election takes, shorter than clients wait. */
 const NO_LEADER_VALID_MS = 3000;
+const PRUNE_SLACK = 2;
 
 export interface LeaderSources {
   /** The nodes to ask for the group's leader, including this one if it has a replica. */
@@ -31,6 +32,8 @@ export class Leaders {
   private asker: Timer | undefined;
   private askedAtMs = -Infinity;
   private round = 0;
+  /** When `known` has this size, the groups that no longer exist are removed from it. */
+  private pruneAtSize = PRUNE_SLACK;
 
   constructor(
     private readonly env: Env,
@@ -55,6 +58,7 @@ export class Leaders {
     // A term has at most one leader, so "no leader yet" must not overwrite it.
     if (before !== undefined && leader.term === before.leader.term && leader.nodeId === 0) return;
     const { nodeId, term } = leader;
+    if (before === undefined && this.known.size >= this.pruneAtSize) this.prune();
     this.known.set(groupId, { leader: { nodeId, term }, sinceMs: this.env.monotonicMs() });
     if (leader.nodeId === 0) return;
     this.lastLed.set(nodeId, groupId);
@@ -116,6 +120,12 @@ export class Leaders {
 
   stopWaiting(groupId: number, wake: () => void): void {
     this.waiting.get(groupId)?.delete(wake);
+  }
+
+  private prune(): void {
+    for (const groupId of this.known.keys())
+      if (this.sources.membersOf(groupId).length === 0) this.known.delete(groupId);
+    this.pruneAtSize = 2 * this.known.size + PRUNE_SLACK;
   }
 
   private isOutdated({ leader, sinceMs }: Known): boolean {
