@@ -82,3 +82,11 @@ test('packs of a run that failed go at once, those of a killed one a day later, 
   assert.equal(await packs(), 2);
   await assert.rejects(stopped.finish(), /another run has removed/);
 });
+
+test('the last run is the newest, even if the clock was set back before it', async (context) => {
+  const store = new FolderStore(await temporaryFolder(context));
+  for (const throughMs of [START_MS + 7_200_000, START_MS, START_MS + 1000]) {
+    await writeManifest(store, { format: 1, throughMs, topology: {} as Topology, slots: [] });
+    assert.equal((await newestManifest(store, fail))?.throughMs, throughMs);
+  }
+});

@@ -44,3 +44,11 @@ test('of several nodes with one name each is called by its id', () => {
     /talus node replace id:5/,
   );
 });
+
+test('a clock that differs from the majority, and a slot that is not corrected yet, are shown with their offsets', () => {
+  const http = { ...WELL.http!, clockOffsetMs: -90_000, slotTimeOffsetMs: 7_200_000 };
+  const [clock, slot, ...rest] = findingsOf(NODE, { ...WELL, http }).map(({ text }) => text);
+  assert.match(clock!, /its clock is 90 s behind most machines' clocks/);
+  assert.match(slot!, /a slot that it leads is 7200 s ahead of most machines' clocks/);
+  assert.deepEqual(rest, []);
+});
