@@ -33,8 +33,8 @@ import { openNodeBinlog } from './disk/open-binlog.js';
 import { openNodeEngine } from './disk/open-engine.js';
 import { DiskWatch, sampleSpaceDuringStart } from './disk/watch.js';
 import { Tracer } from './measures/tracer.js';
-import { HealthMonitor } from './peers/health-monitor.js';
 import { ClusterClock } from './peers/cluster-clock.js';
+import { HealthMonitor } from './peers/health-monitor.js';
 import { HeartbeatContent } from './peers/heartbeat-content.js';
 import { NodeHeartbeat } from './peers/node-heartbeat.js';
 import { Outbox } from './peers/outbox.js';
@@ -179,7 +179,17 @@ export class Node implements SessionHost {
     });
     const { leaders, forwarder, reporter, channels, clusterClock, heartbeats, nodeHeartbeat, checker } = this;
     const codec = createCodec({ encodeEntries, decodeEntries });
-    this.receivers = { channels, checker, clusterClock, forwarder, heartbeats, nodeHeartbeat, replicas, snapshots, codec };
+    this.receivers = {
+      channels,
+      checker,
+      clusterClock,
+      forwarder,
+      heartbeats,
+      nodeHeartbeat,
+      replicas,
+      snapshots,
+      codec,
+    };
     const parts = { env, replicas, node: this, leaders, forwarder, reporter };
     this.health = new HealthMonitor({ ...parts, world, nodeHeartbeat });
     this.diskWatch = new DiskWatch({ ...parts, binlog, checkpointer, fatal: world.fatal });

@@ -64,7 +64,11 @@ export class Presence {
   readonly exchangeAddresses: ExchangeHandler = (request) => this.discovery?.handle(request);
 
   /** Creates the transport, and starts to look for peers that it can't reach. */
-  connect(identity: Identity, limits: Partial<TransportLimits>, outdated: (why: string) => void): GrpcTransport {
+  connect(
+    identity: Identity,
+    limits: Partial<TransportLimits>,
+    outdated: (why: string) => void,
+  ): GrpcTransport {
     const { config, env, security, node, placement } = this.parts;
     const { boot, book } = this;
     const { host, peerPort, managerPort = 0 } = addressOf(config);

@@ -20,8 +20,8 @@ import { type ConnectionId, checkAnswer, type Hello, type PeerIdentity, writeHel
 import { grpcTarget, type HostNames, hostNameIn } from './host-names.js';
 import { type LaneFigures, LaneWriter } from './lane-writer.js';
 import { channelOptions, type TransportLimits } from './limits.js';
-import { withoutAddressAsServerName } from './server-name.js';
 import { parseRunMark, type RunMarks } from './run-marks.js';
+import { withoutAddressAsServerName } from './server-name.js';
 import { tapSocket } from './socket-tap.js';
 import type { DialledLane, Lane, PeerAddress, TransportHandlers } from './transport.js';
 

@@ -12,8 +12,8 @@ import {
   type ServiceError,
 } from '@grpc/grpc-js';
 import type { Security } from './credentials.js';
-import { withoutAddressAsServerName } from './server-name.js';
 import { grpcTarget } from './host-names.js';
+import { withoutAddressAsServerName } from './server-name.js';
 
 /** A topology or a status of many thousand slots is a few MiB. */
 export const MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
