@@ -63,6 +63,8 @@ async function compare(
     await setPace(cluster, isOn ? verifyBytesPerSecond : 0);
     return throughput(cluster, load, options);
   };
+  // A warm-up turn, which is not counted.
+  await turn(true);
   const costs: number[] = [];
   const hashedBefore = await hashedBytes(cluster);
   for (let pair = 0; pair < options.pairs; pair++) {

@@ -52,6 +52,7 @@ const MUST_HAVE_MET = [
   'snapshot busy',
   'snapshots installed',
   'pages compared',
+  'replica digests compared',
   'words given',
 ];
 
