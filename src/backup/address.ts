@@ -2,13 +2,13 @@
 import type { Env } from '../env.js';
 import { filledPath } from '../written-by-people.js';
 import { FolderStore } from './folder-store.js';
-import { AwsCredentials, regionOf, type Variables } from './s3-credentials.js';
+import { AwsCredentials } from './s3-credentials.js';
 import { S3Store } from './s3-store.js';
 import type { BackupStore } from './store.js';
 
 const S3 = /^s3:\/\/([^/]+)(?:\/(.*))?$/;
 
-export function storeAt(where: string, variables: Variables, env: Env): BackupStore {
+export function storeAt(where: string, env: Env): BackupStore {
   if (!/^\w+:\/\//.test(where)) return new FolderStore(filledPath(where));
   const [, bucket, path = ''] = S3.exec(where) ?? [];
   if (bucket === undefined)
@@ -18,10 +18,9 @@ export function storeAt(where: string, variables: Variables, env: Env): BackupSt
     {
       bucket,
       prefix: folder === '' ? '' : `${folder}/`,
-      region: regionOf(variables),
-      endpoint: variables.AWS_ENDPOINT_URL_S3 ?? variables.AWS_ENDPOINT_URL,
+      endpoint: process.env.AWS_ENDPOINT_URL_S3 ?? process.env.AWS_ENDPOINT_URL,
     },
-    new AwsCredentials(variables, env),
+    new AwsCredentials(env),
     env,
   );
 }

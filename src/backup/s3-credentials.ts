@@ -1,196 +1,207 @@
 /**
- * Where the keys for S3 come from, in the order of AWS' own tools: the environment, the credentials file, a web identity (Kubernetes), the
- * container's role, the instance's role. Keys that expire are read again before they do.
+ * The region and the credentials for S3, resolved like the AWS CLI resolves them.
  *
- * The instance's metadata service is asked last, and only when a call to S3 needs keys: no other source is there.
+ * Credentials come from the AWS SDK's default provider chain: profiles (static keys, assumed roles, SSO, `credential_process`), a web identity,
+ * the container's role and the instance's role. The SDK reads `process.env`. It is imported on first use, so a backup that has its keys and its
+ * region in the environment never loads it. This file adds retries, and a cache that outlasts a short outage of the credentials service.
  */
 import { readFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import type { Env } from '../env.js';
+import { type Env, pause } from '../env.js';
 import { decodeText } from '../written-by-people.js';
-import { textsOf } from './xml.js';
-
-export type Variables = Readonly<Record<string, string | undefined>>;
 
 export interface AwsKeys {
   readonly accessKeyId: string;
   readonly secretAccessKey: string;
-  readonly sessionToken: string | undefined;
+  readonly sessionToken?: string | undefined;
+  readonly expiration?: Date | undefined;
 }
 
-interface FoundKeys extends AwsKeys {
-  /** Wall-clock time; undefined when the keys aren't known to expire. */
-  readonly expiresMs: number | undefined;
-}
+type Profile = Readonly<Record<string, string | undefined>>;
 
-/** Answers undefined when this source isn't set up here. */
-type Source = (variables: Variables) => Promise<FoundKeys | undefined>;
-
-/** Keys are replaced this long before they expire. */
+/** Credentials are renewed this long before they expire. */
 const RENEW_BEFORE_MS = 5 * 60_000;
-const ANSWER_MS_MAX = 5000;
-const CONTAINER_HOST = 'http://169.254.170.2';
-const INSTANCE_HOST = 'http://169.254.169.254';
-const INSTANCE_TOKEN_SECONDS = 300;
-
-const SOURCES: readonly Source[] = [fromEnvironment, fromFile, fromWebIdentity, fromContainer, fromInstance];
+/** Pause after a failed renewal, while the old credentials are still valid. */
+const RENEW_RETRY_MS = 30_000;
+const REQUEST_TIMEOUT_MS = 5000;
+const ATTEMPTS = 4;
+const RETRY_MS = 250;
+/** No further attempt starts after this time, so a machine outside AWS gets its error soon. */
+const RETRY_WINDOW_MS = 10_000;
+/** The hosts that the SDK contacts over plain HTTP for a container's credentials. */
+const SDK_CONTAINER_HOST = /^(?:localhost|127\.[\d.]+|\[::1\]|169\.254\.170\.23?|\[fd00:ec2::23\])$/;
 
 export class AwsCredentials {
-  private known: Promise<AwsKeys> | undefined;
-  private renewAtMs = Number.POSITIVE_INFINITY;
+  private cached: AwsKeys | undefined;
+  private renewAtMs = 0;
+  private loading: Promise<AwsKeys> | undefined;
 
-  constructor(
-    private readonly variables: Variables,
-    private readonly env: Pick<Env, 'wallMs'>,
-  ) {}
+  constructor(private readonly env: Pick<Env, 'after' | 'wallMs'>) {}
 
-  keys(): Promise<AwsKeys> {
-    if (this.known !== undefined && this.env.wallMs() < this.renewAtMs) return this.known;
-    // Calls that come meanwhile wait for the same answer.
-    this.renewAtMs = Number.POSITIVE_INFINITY;
-    this.known = this.find();
-    this.known.catch(() => this.forget());
-    return this.known;
+  async keys(): Promise<AwsKeys> {
+    if (this.cached !== undefined && this.env.wallMs() < this.renewAtMs) return this.cached;
+    this.loading ??= this.renew().finally(() => {
+      this.loading = undefined;
+    });
+    return this.loading;
   }
 
-  /** Called when S3 refuses the keys: the next call reads them again. */
+  /** Called when S3 rejects the credentials: the next call loads them again. */
   forget(): void {
-    this.known = undefined;
+    this.cached = undefined;
   }
 
-  private async find(): Promise<AwsKeys> {
-    const { expiresMs, ...keys } = await findKeys(this.variables);
-    if (expiresMs !== undefined) this.renewAtMs = expiresMs - RENEW_BEFORE_MS;
-    return keys;
+  private async renew(): Promise<AwsKeys> {
+    try {
+      this.cached = keysFromEnvironment() ?? (await this.loadWithRetries());
+      this.renewAtMs = expiryMs(this.cached) - RENEW_BEFORE_MS;
+    } catch (error) {
+      const nowMs = this.env.wallMs();
+      if (this.cached === undefined || nowMs >= expiryMs(this.cached)) throw error;
+      this.renewAtMs = Math.min(nowMs + RENEW_RETRY_MS, expiryMs(this.cached));
+    }
+    return this.cached;
+  }
+
+  private async loadWithRetries(): Promise<AwsKeys> {
+    const { AWS_PROFILE } = process.env;
+    // The SDK would skip a misspelled profile, and use the machine's role instead.
+    if ((await loadProfile()) === undefined && AWS_PROFILE)
+      throw new Error(`AWS_PROFILE=${AWS_PROFILE} is not defined in ${profilePaths().join(' or ')}`);
+    const deadlineMs = this.env.wallMs() + RETRY_WINDOW_MS;
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await loadKeys();
+      } catch (error) {
+        if (attempt === ATTEMPTS || !isTransient(error as SdkError) || this.env.wallMs() >= deadlineMs)
+          throw new Error(explain(error as SdkError), { cause: error });
+      }
+      await pause(this.env, RETRY_MS * 2 ** attempt);
+    }
   }
 }
 
-async function findKeys(variables: Variables): Promise<FoundKeys> {
-  for (const source of SOURCES) {
-    const found = await source(variables);
-    if (found !== undefined) return found;
-  }
-  throw new Error(
-    's3:// needs keys, and there are none: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE',
-  );
+export async function resolveRegion(): Promise<string> {
+  const { AWS_REGION, AWS_DEFAULT_REGION } = process.env;
+  return AWS_REGION || AWS_DEFAULT_REGION || (await loadProfile())?.region || 'us-east-1';
 }
 
-async function fromEnvironment(variables: Variables): Promise<FoundKeys | undefined> {
-  const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = variables;
+function expiryMs({ expiration }: AwsKeys): number {
+  return expiration?.getTime() || Number.POSITIVE_INFINITY;
+}
+
+/** These take precedence over AWS_PROFILE, as in the AWS CLI. The SDK for JavaScript alone prefers the profile. */
+function keysFromEnvironment(): AwsKeys | undefined {
+  const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = process.env;
   if (!accessKeyId && !secretAccessKey) return undefined;
   if (!accessKeyId) throw new Error('AWS_SECRET_ACCESS_KEY is set, and AWS_ACCESS_KEY_ID is not');
   if (!secretAccessKey) throw new Error('AWS_ACCESS_KEY_ID is set, and AWS_SECRET_ACCESS_KEY is not');
-  return { accessKeyId, secretAccessKey, sessionToken: variables.AWS_SESSION_TOKEN, expiresMs: undefined };
+  return { accessKeyId, secretAccessKey, sessionToken: process.env.AWS_SESSION_TOKEN };
 }
 
-/** The file that `aws configure` writes, and that tools rotate keys in. */
-async function fromFile(variables: Variables): Promise<FoundKeys | undefined> {
-  const path =
-    variables.AWS_SHARED_CREDENTIALS_FILE ?? join(variables.HOME ?? homedir(), '.aws', 'credentials');
-  const profile = variables.AWS_PROFILE ?? 'default';
-  const text = await readFile(path).then(decodeText, () => '');
-  const values = new Map<string, string>();
-  let section = '';
-  for (const line of text.split(/\r?\n/)) {
-    section = /^\s*\[\s*(.*?)\s*\]/.exec(line)?.[1] ?? section;
-    const [, name, value] = /^\s*(\w+)\s*=\s*(.*?)\s*$/.exec(line) ?? [];
-    if (section === profile && name !== undefined) values.set(name, value!);
-  }
-  const accessKeyId = values.get('aws_access_key_id');
-  const secretAccessKey = values.get('aws_secret_access_key');
-  if (accessKeyId === undefined || secretAccessKey === undefined) {
-    if (variables.AWS_PROFILE === undefined) return undefined;
-    throw new Error(`${path} has no keys for AWS_PROFILE=${profile}`);
-  }
-  return {
-    accessKeyId,
-    secretAccessKey,
-    sessionToken: values.get('aws_session_token'),
-    expiresMs: undefined,
-  };
+function profilePaths(): readonly [credentials: string, config: string] {
+  const { AWS_SHARED_CREDENTIALS_FILE, AWS_CONFIG_FILE } = process.env;
+  const expand = (path: string): string => (path.startsWith('~/') ? join(homedir(), path.slice(2)) : path);
+  return [
+    expand(AWS_SHARED_CREDENTIALS_FILE || '~/.aws/credentials'),
+    expand(AWS_CONFIG_FILE || '~/.aws/config'),
+  ];
 }
 
-/** Kubernetes gives a pod a token in a file, which it renews, and AWS keys for it. */
-async function fromWebIdentity(variables: Variables): Promise<FoundKeys | undefined> {
-  const { AWS_WEB_IDENTITY_TOKEN_FILE: tokenFile, AWS_ROLE_ARN: role } = variables;
-  if (!tokenFile || !role) return undefined;
-  const token = (await readFile(tokenFile).then(decodeText)).trim();
-  const region = regionOf(variables);
-  const endpoint =
-    variables.AWS_ENDPOINT_URL_STS ??
-    variables.AWS_ENDPOINT_URL ??
-    `https://sts.${region}.${domainOf(region)}`;
-  const form = new URLSearchParams({
-    Action: 'AssumeRoleWithWebIdentity',
-    Version: '2011-06-15',
-    RoleArn: role,
-    RoleSessionName: variables.AWS_ROLE_SESSION_NAME ?? 'talus-backup',
-    WebIdentityToken: token,
-  });
-  const answer = await ask('the role of AWS_ROLE_ARN', endpoint, { method: 'POST', body: form });
-  const fields = ['AccessKeyId', 'SecretAccessKey', 'SessionToken', 'Expiration'];
-  return answered(
-    endpoint,
-    fields.map((name) => textsOf(answer, name)[0]),
+/** Reads the files again and gives their text to the SDK, which would cache them for ever and cannot decode the UTF-16 that PowerShell writes. */
+async function loadProfile(): Promise<Profile | undefined> {
+  const { externalDataInterceptor, parseKnownFiles } = await import('@smithy/core/config');
+  for (const path of profilePaths())
+    externalDataInterceptor.interceptFile(path, await readFile(path).then(decodeText, () => ''));
+  return (await parseKnownFiles({}))[process.env.AWS_PROFILE || 'default'];
+}
+
+/** The SDK would send the line break at the end of the file as a part of the token. */
+async function readToken(path: string | undefined): Promise<string | undefined> {
+  return path ? readFile(path).then((bytes) => decodeText(bytes).trim()) : undefined;
+}
+
+async function loadKeys(): Promise<AwsKeys> {
+  const [{ defaultProvider }, { externalDataInterceptor }] = await Promise.all([
+    import('@aws-sdk/credential-provider-node'),
+    import('@smithy/core/config'),
+  ]);
+  const { env } = process;
+  // The warning is about future releases of the SDK, which a user of Talus does not choose.
+  env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true';
+  // A token file that cannot be read matters only if the chain reaches it, and then the SDK reports it.
+  const [webToken, fileToken] = await Promise.all(
+    [env.AWS_WEB_IDENTITY_TOKEN_FILE, env.AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE].map((path) =>
+      readToken(path).catch(() => undefined),
+    ),
   );
+  if (webToken) externalDataInterceptor.interceptToken(env.AWS_WEB_IDENTITY_TOKEN_FILE!, webToken);
+  const provider = defaultProvider({
+    timeout: REQUEST_TIMEOUT_MS,
+    maxRetries: 0,
+    roleSessionName: env.AWS_ROLE_SESSION_NAME ?? 'talus-backup',
+    clientConfig: {
+      region: await resolveRegion(),
+      requestHandler: { requestTimeout: REQUEST_TIMEOUT_MS, throwOnRequestTimeout: true },
+    },
+    ...(fileToken && { awsContainerAuthorizationToken: fileToken, awsContainerAuthorizationTokenFile: '' }),
+  });
+  return provider().catch((error: SdkError) => {
+    const url = plainContainerUrl();
+    if (url === undefined || error.$fault !== undefined) throw error;
+    return fetchContainerKeys(url, fileToken ?? env.AWS_CONTAINER_AUTHORIZATION_TOKEN);
+  });
 }
 
-async function fromContainer(variables: Variables): Promise<FoundKeys | undefined> {
-  const relative = variables.AWS_CONTAINER_CREDENTIALS_RELATIVE_URI;
-  const url = relative ? CONTAINER_HOST + relative : variables.AWS_CONTAINER_CREDENTIALS_FULL_URI;
-  if (!url) return undefined;
-  const tokenFile = variables.AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE;
-  const token = tokenFile
-    ? (await readFile(tokenFile).then(decodeText)).trim()
-    : variables.AWS_CONTAINER_AUTHORIZATION_TOKEN;
-  const headers: Record<string, string> = token ? { authorization: token } : {};
-  return fromJson(await ask("the container's role", url, { headers }), url);
+/** A container endpoint that Talus supports and the SDK does not: plain HTTP on another host, such as a sidecar of Docker Compose. */
+function plainContainerUrl(): URL | undefined {
+  const { AWS_CONTAINER_CREDENTIALS_RELATIVE_URI: relative, AWS_CONTAINER_CREDENTIALS_FULL_URI: full } =
+    process.env;
+  if (relative || !full?.startsWith('http://')) return undefined;
+  const url = new URL(full);
+  return SDK_CONTAINER_HOST.test(url.hostname) ? undefined : url;
 }
 
-async function fromInstance(variables: Variables): Promise<FoundKeys | undefined> {
-  if (variables.AWS_EC2_METADATA_DISABLED?.toLowerCase() === 'true') return undefined;
-  const host = (variables.AWS_EC2_METADATA_SERVICE_ENDPOINT || INSTANCE_HOST).replace(/\/+$/, '');
-  const what = "the instance's metadata service, as no other keys are set (AWS_ACCESS_KEY_ID),";
-  const asked = { 'x-aws-ec2-metadata-token-ttl-seconds': String(INSTANCE_TOKEN_SECONDS) };
-  const token = await ask(what, `${host}/latest/api/token`, { method: 'PUT', headers: asked });
-  const headers = { 'x-aws-ec2-metadata-token': token };
-  const roles = `${host}/latest/meta-data/iam/security-credentials/`;
-  const [role = ''] = (await ask(what, roles, { headers })).split('\n');
-  return fromJson(await ask(what, roles + role.trim(), { headers }), roles);
-}
-
-async function ask(what: string, url: string, request: RequestInit): Promise<string> {
-  const fail = (why: string): never => {
-    throw new Error(`no keys for s3://: ${what} at ${new URL(url).origin} answers ${why}`);
-  };
-  const signal = AbortSignal.timeout(ANSWER_MS_MAX);
-  const answer = await fetch(url, { ...request, signal }).catch(() => fail('nothing'));
-  const text = await answer.text();
-  return answer.ok ? text : fail([answer.status, ...textsOf(text, 'Code')].join(' '));
-}
-
-function fromJson(text: string, from: string): FoundKeys {
-  const answer = JSON.parse(text) as Readonly<Record<string, string | undefined>>;
-  return answered(from, [answer.AccessKeyId, answer.SecretAccessKey, answer.Token, answer.Expiration]);
-}
-
-function answered(
-  from: string,
-  [accessKeyId, secretAccessKey, sessionToken, expiration = '']: readonly (string | undefined)[],
-): FoundKeys {
-  if (!accessKeyId || !secretAccessKey) throw new Error(`no keys for s3:// in what ${from} answers`);
-  const expiresMs = Date.parse(expiration);
+async function fetchContainerKeys(url: URL, token: string | undefined): Promise<AwsKeys> {
+  const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
+  const response = await fetch(url, { signal, headers: token ? { authorization: token } : {} });
+  const body = (response.ok ? await response.json() : {}) as Profile;
+  if (!body.AccessKeyId || !body.SecretAccessKey)
+    throw new Error(`${url.origin} responded with status ${response.status} and no keys`);
   return {
-    ...{ accessKeyId, secretAccessKey, sessionToken },
-    expiresMs: Number.isNaN(expiresMs) ? undefined : expiresMs,
+    accessKeyId: body.AccessKeyId,
+    secretAccessKey: body.SecretAccessKey,
+    sessionToken: body.Token,
+    expiration: new Date(body.Expiration ?? Number.NaN),
   };
 }
 
-export function regionOf({ AWS_REGION, AWS_DEFAULT_REGION }: Variables): string {
-  return AWS_REGION || AWS_DEFAULT_REGION || 'us-east-1';
+/** `$fault` is set in the errors of STS and SSO. */
+type SdkError = Error & { readonly $fault?: 'client' | 'server' };
+
+/** The chain reports this when every source was absent or has failed, without the reasons. */
+function isChainExhausted({ message }: SdkError): boolean {
+  return message.startsWith('Could not load credentials from any providers');
 }
 
-export function domainOf(region: string): string {
-  return region.startsWith('cn-') ? 'amazonaws.com.cn' : 'amazonaws.com';
+/** The last source of the chain; undefined if it is disabled. */
+function metadataService(): string | undefined {
+  const { env } = process;
+  if (env.AWS_CONTAINER_CREDENTIALS_RELATIVE_URI || env.AWS_CONTAINER_CREDENTIALS_FULL_URI)
+    return "the container's credentials service";
+  const isDisabled = env.AWS_EC2_METADATA_DISABLED && env.AWS_EC2_METADATA_DISABLED !== 'false';
+  return isDisabled ? undefined : 'the instance metadata service';
+}
+
+function isTransient(error: SdkError): boolean {
+  return isChainExhausted(error) ? metadataService() !== undefined : error.$fault !== 'client';
+}
+
+function explain(error: SdkError): string {
+  if (!isChainExhausted(error))
+    return `cannot load the credentials for s3://: ${error.name}: ${error.message}`;
+  const service = metadataService();
+  const asked = service === undefined ? '' : ` (${service} returned none)`;
+  return `s3:// needs keys, and there are none: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE${asked}`;
 }

@@ -13,7 +13,7 @@ export interface Credentials {
   readonly region: string;
   readonly accessKeyId: string;
   readonly secretAccessKey: string;
-  readonly sessionToken: string | undefined;
+  readonly sessionToken?: string | undefined;
 }
 
 /** Escapes as RFC 3986 says; `encodeURIComponent` leaves some characters out. */

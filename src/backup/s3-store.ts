@@ -4,7 +4,7 @@
  * Where an endpoint is named the bucket stands in the path, which all such servers understand; AWS itself wants it in the host's name.
  */
 import { type Env, pause } from '../env.js';
-import { type AwsCredentials, domainOf } from './s3-credentials.js';
+import { type AwsCredentials, resolveRegion } from './s3-credentials.js';
 import { type S3Request, signed } from './s3-signature.js';
 import type { BackupStore } from './store.js';
 import { textsOf } from './xml.js';
@@ -13,7 +13,6 @@ export interface S3Settings {
   readonly bucket: string;
   /** Put before each name; empty, or ends in a slash. */
   readonly prefix: string;
-  readonly region: string;
   /** `http://host:port`; undefined: AWS. */
   readonly endpoint: string | undefined;
 }
@@ -22,21 +21,20 @@ const ATTEMPTS = 5;
 const RETRY_MS = 250;
 const ANSWER_MS_MAX = 120_000;
 const NOT_FOUND = 404;
-const TOO_MANY = 429;
 const SERVER_ERROR = 500;
 /** Errors for keys that have expired or were replaced. */
 const KEYS_OVER = /ExpiredToken|TokenRefreshRequired|InvalidToken|InvalidAccessKeyId/;
+/** Client errors that a later attempt may not get. */
+const TRANSIENT = /^(?:408|429)\b|^\d+ (?:RequestTimeout|OperationAborted|SlowDown)\b/;
 
 export class S3Store implements BackupStore {
-  private readonly base: URL;
+  private region: Promise<string> | undefined;
 
   constructor(
     private readonly settings: S3Settings,
     private readonly credentials: AwsCredentials,
     private readonly env: Pick<Env, 'after' | 'wallMs'>,
-  ) {
-    this.base = baseOf(settings);
-  }
+  ) {}
 
   async put(name: string, body: Buffer): Promise<void> {
     await this.call({ method: 'PUT', key: this.settings.prefix + name, body });
@@ -65,27 +63,34 @@ export class S3Store implements BackupStore {
 
   /** Undefined when there is no such object. All calls may be repeated. */
   private async call(request: S3Request): Promise<Buffer | undefined> {
+    this.region ??= resolveRegion();
+    const region = await this.region;
+    const base = baseOf({ ...this.settings, region });
+    let hasReloadedKeys = false;
     for (let attempt = 1; ; attempt++) {
-      const { status, body, why } = await this.ask(request);
-      if (KEYS_OVER.test(why) && attempt === 1) {
+      const { status, body, why } = await this.ask(request, base, region);
+      if (KEYS_OVER.test(why) && !hasReloadedKeys) {
+        hasReloadedKeys = true;
         this.credentials.forget();
         continue;
       }
       if (status >= 200 && status < 300) return body;
-      if (status === NOT_FOUND && request.key !== '' && request.method !== 'PUT') return undefined;
-      const mayPass = status === 0 || status === TOO_MANY || status >= SERVER_ERROR;
-      if (!mayPass || attempt === ATTEMPTS)
-        throw new Error(`${request.method} ${this.base.origin}${this.base.pathname}${request.key}: ${why}`);
+      const isMissing = status === NOT_FOUND && !why.includes('NoSuchBucket');
+      if (isMissing && request.key !== '' && request.method !== 'PUT') return undefined;
+      const mayPass = status === 0 || status >= SERVER_ERROR || TRANSIENT.test(why);
+      if (!mayPass || attempt >= ATTEMPTS)
+        throw new Error(`${request.method} ${base.href}${request.key}: ${why}`);
       await pause(this.env, RETRY_MS * 2 ** attempt);
     }
   }
 
   private async ask(
     request: S3Request,
+    base: URL,
+    region: string,
   ): Promise<{ readonly status: number; readonly body?: Buffer; readonly why: string }> {
-    const { region } = this.settings;
     const keys = await this.credentials.keys();
-    const { url, headers } = signed(request, this.base, { region, ...keys }, this.env.wallMs());
+    const { url, headers } = signed(request, base, { region, ...keys }, this.env.wallMs());
     const { method, body } = request;
     try {
       const signal = AbortSignal.timeout(ANSWER_MS_MAX);
@@ -97,8 +102,7 @@ export class S3Store implements BackupStore {
       });
       const bytes = Buffer.from(await answer.arrayBuffer());
       if (answer.ok) return { status: answer.status, body: bytes, why: '' };
-      const [code = ''] = textsOf(bytes.toString(), 'Code');
-      return { status: answer.status, why: `${answer.status} ${code}`.trim() };
+      return { status: answer.status, why: explainFailure(answer, bytes.toString(), region) };
     } catch (error) {
       const { message, cause } = error as Error;
       return { status: 0, why: cause instanceof Error ? cause.message : message };
@@ -106,13 +110,24 @@ export class S3Store implements BackupStore {
   }
 }
 
+/** The status, S3's error code and message, and the bucket's region if the request went to another one. */
+function explainFailure({ status, headers }: Response, xml: string, region: string): string {
+  const [code, message, namedRegion] = ['Code', 'Message', 'Region'].map((name) => textsOf(xml, name)[0]);
+  const bucketRegion = headers.get('x-amz-bucket-region') ?? namedRegion ?? region;
+  const advice =
+    bucketRegion === region
+      ? ''
+      : ` (the bucket is in ${bucketRegion}, not in ${region}: set AWS_REGION=${bucketRegion})`;
+  return `${status}${code ? ` ${code}` : ''}${message ? `: ${message}` : ''}${advice}`;
+}
+
 /** The URL of the bucket. A certificate for `*.s3...` doesn't cover a bucket with dots in its name. */
 export function baseOf({
   bucket,
   endpoint,
   region,
-}: Pick<S3Settings, 'bucket' | 'endpoint' | 'region'>): URL {
+}: Pick<S3Settings, 'bucket' | 'endpoint'> & { readonly region: string }): URL {
   if (endpoint !== undefined) return new URL(`${endpoint.replace(/\/+$/, '')}/${bucket}/`);
-  const host = `s3.${region}.${domainOf(region)}`;
+  const host = `s3.${region}.${region.startsWith('cn-') ? 'amazonaws.com.cn' : 'amazonaws.com'}`;
   return new URL(bucket.includes('.') ? `https://${host}/${bucket}/` : `https://${bucket}.${host}/`);
 }

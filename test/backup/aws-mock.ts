@@ -2,6 +2,7 @@
  * What AWS has around S3, on loopback: an instance's and a container's metadata, web identities, and a bucket with Object Lock that takes one
  * pair of keys at a time.
  */
+import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -11,6 +12,29 @@ import type { TestContext } from 'node:test';
 const ROLE = 'backup-role';
 const TOKEN = 'a-token';
 
+function element(name: string, content: string): string {
+  return `<${name}>${content}</${name}>`;
+}
+
+export function s3Error(code: string, message: string, more = ''): string {
+  return element('Error', element('Code', code) + element('Message', message) + more);
+}
+
+/**
+ * Replaces all AWS variables of this process, which is where the SDK reads them. Unless `variables` name a mock, the metadata service is
+ * disabled, so that no test reaches a real one. Call it before each use of S3.
+ */
+export function setAwsVariables(variables: Readonly<Record<string, string>>): void {
+  assert.match(variables.AWS_ENDPOINT_URL ?? '', /^http:\/\/127\.0\.0\.1:/);
+  for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete process.env[name];
+  const isolation = {
+    AWS_SHARED_CREDENTIALS_FILE: '/dev/null',
+    AWS_CONFIG_FILE: '/dev/null',
+    AWS_EC2_METADATA_DISABLED: String(variables.AWS_EC2_METADATA_SERVICE_ENDPOINT === undefined),
+  };
+  Object.assign(process.env, isolation, variables);
+}
+
 export class AwsMock {
   /** Number of the pair that is handed out and taken now. */
   pair = 1;
@@ -18,6 +42,11 @@ export class AwsMock {
   /** What was asked for keys, in order. */
   readonly asked: string[] = [];
   readonly objects = new Map<string, Buffer>();
+  /** This many of the next requests for credentials fail with status 503. */
+  outages = 0;
+  /** The bucket returns these errors, one for each request, before it works again. */
+  readonly bucketErrors: (readonly [status: number, xml: string])[] = [];
+  region = 'us-east-1';
   url = '';
 
   /** All that a program must find in its environment to ask this server, and nothing else. */
@@ -25,7 +54,6 @@ export class AwsMock {
     return {
       AWS_ENDPOINT_URL: this.url,
       AWS_EC2_METADATA_SERVICE_ENDPOINT: this.url,
-      AWS_SHARED_CREDENTIALS_FILE: '/dev/null',
     };
   }
 
@@ -48,6 +76,7 @@ export class AwsMock {
       void response.writeHead(status).end(text);
     if (pathname.startsWith('/kept/')) return this.answerBucket(request, pathname, body, end);
     this.asked.push(`${request.method} ${pathname}`);
+    if (this.outages-- > 0) return end(503);
     const expiration = new Date(Date.now() + this.lifeMs).toISOString();
     const pair = { AccessKeyId: `KEY${this.pair}`, SecretAccessKey: 'secret', Expiration: expiration };
     if (pathname === '/latest/api/token' && request.method === 'PUT') return end(200, TOKEN);
@@ -60,10 +89,13 @@ export class AwsMock {
         ? end(200, JSON.stringify({ ...pair, Token: 'session' }))
         : end(401);
     const form = new URLSearchParams(body.toString());
-    if (form.get('Action') !== 'AssumeRoleWithWebIdentity') return end(404);
-    if (form.get('WebIdentityToken') !== TOKEN) return end(400, '<Code>InvalidIdentityToken</Code>');
+    const action = form.get('Action');
+    if (!action?.startsWith('AssumeRole')) return end(404);
+    if (action !== 'AssumeRole' && form.get('WebIdentityToken') !== TOKEN)
+      return end(400, `<ErrorResponse>${s3Error('InvalidIdentityToken', 'Unknown issuer')}</ErrorResponse>`);
     const fields = Object.entries({ ...pair, SessionToken: 'session' });
-    return end(200, fields.map(([name, value]) => `<${name}>${value}</${name}>`).join(''));
+    const keys = element('Credentials', fields.map(([name, value]) => element(name, value)).join(''));
+    return end(200, element(`${action}Response`, element(`${action}Result`, keys)));
   }
 
   private answerBucket(
@@ -72,6 +104,13 @@ export class AwsMock {
     body: Buffer,
     end: (status: number, text?: string | Buffer) => void,
   ): void {
+    const injected = this.bucketErrors.shift();
+    if (injected !== undefined) return end(...injected);
+    if (!headers.authorization?.includes(`/${this.region}/s3/`))
+      return end(
+        400,
+        s3Error('AuthorizationHeaderMalformed', 'Wrong region', element('Region', this.region)),
+      );
     if (!headers.authorization?.includes(`Credential=KEY${this.pair}/`))
       return end(400, '<Error><Code>ExpiredToken</Code></Error>');
     if (method === 'GET') {

@@ -5,16 +5,32 @@
 import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import test from 'node:test';
+import test, { type TestContext } from 'node:test';
 import { storeAt } from '../../src/backup/address.js';
 import { baseOf } from '../../src/backup/s3-store.js';
+import type { BackupStore } from '../../src/backup/store.js';
 import { realEnv, temporaryFolder } from '../pm/real.js';
-import { AwsMock } from './aws-mock.js';
+import { AwsMock, s3Error, setAwsVariables } from './aws-mock.js';
 
 const BYTES = Buffer.from('kept');
 
+const STATIC_KEYS = { AWS_ACCESS_KEY_ID: 'KEY1', AWS_SECRET_ACCESS_KEY: 'secret' };
+const PROFILE_KEYS = 'aws_access_key_id = KEY1\naws_secret_access_key = secret\n';
+
+/** Opens a store that does not wait between attempts. */
+function open(variables: Readonly<Record<string, string>>): BackupStore {
+  setAwsVariables(variables);
+  return storeAt('s3://kept/backups', { ...realEnv, after: (_, run) => realEnv.after(0, run) });
+}
+
+async function fileWith(context: TestContext, content: string | Buffer): Promise<string> {
+  const path = join(await temporaryFolder(context), 'file');
+  await writeFile(path, content);
+  return path;
+}
+
 async function keep(variables: Readonly<Record<string, string>>): Promise<void> {
-  const store = storeAt('s3://kept/backups', variables, realEnv);
+  const store = open(variables);
   await store.put('runs/x', BYTES);
   assert.deepEqual(await store.get('runs/x'), BYTES);
 }
@@ -58,7 +74,7 @@ test('a container and a web identity have keys of their own', async (context) =>
 
 test('keys are read again before they expire, and when S3 takes them no longer', async (context) => {
   const aws = await AwsMock.start(context);
-  const store = storeAt('s3://kept/x', aws.variables, realEnv);
+  const store = open(aws.variables);
   aws.lifeMs = 1000;
   await store.put('a', BYTES);
   aws.pair = 2;
@@ -67,12 +83,96 @@ test('keys are read again before they expire, and when S3 takes them no longer',
   const write = (pair: number): Promise<void> =>
     writeFile(file, `\uFEFF[default]\r\naws_access_key_id = KEY${pair}\r\naws_secret_access_key=secret\r\n`);
   await write(2);
-  const fromFile = storeAt('s3://kept/x', { ...aws.variables, AWS_SHARED_CREDENTIALS_FILE: file }, realEnv);
+  const fromFile = open({ ...aws.variables, AWS_SHARED_CREDENTIALS_FILE: file });
   await fromFile.put('c', BYTES);
   aws.pair = 3;
   await write(3);
   await fromFile.put('d', BYTES);
   assert.equal(aws.objects.size, 4);
+});
+
+test('the region comes from the environment, or else from the selected profile', async (context) => {
+  const aws = await AwsMock.start(context);
+  const config = '[default]\nregion = eu-west-1\n[profile backup]\nregion = ap-south-1\n';
+  const variables = { ...aws.variables, ...STATIC_KEYS, AWS_CONFIG_FILE: await fileWith(context, config) };
+  for (const [region, more] of [
+    ['eu-west-1', {}],
+    ['ap-south-1', { AWS_PROFILE: 'backup' }],
+    ['us-west-1', { AWS_DEFAULT_REGION: 'us-west-1' }],
+    ['us-west-2', { AWS_DEFAULT_REGION: 'us-west-1', AWS_REGION: 'us-west-2' }],
+  ] as const) {
+    aws.region = region;
+    await keep({ ...variables, ...more });
+  }
+  await assert.rejects(keep(variables), /Wrong region \(the bucket is in us-west-2, not in eu-west-1: set/);
+});
+
+test('a profile can hold keys, assume a role or run a program, and must exist', async (context) => {
+  const aws = await AwsMock.start(context);
+  const output = JSON.stringify({ Version: 1, AccessKeyId: 'KEY1', SecretAccessKey: 'secret' });
+  const config = `[profile role]\nrole_arn = arn:aws:iam::1:role/x\nsource_profile = plain
+[profile program]\ncredential_process = cat ${await fileWith(context, output)}\n`;
+  const utf16 = Buffer.from(`\uFEFF[plain]\n${PROFILE_KEYS}`, 'utf16le');
+  const variables = {
+    ...aws.variables,
+    AWS_CONFIG_FILE: await fileWith(context, config),
+    AWS_SHARED_CREDENTIALS_FILE: await fileWith(context, utf16),
+  };
+  for (const AWS_PROFILE of ['plain', 'role', 'program']) await keep({ ...variables, AWS_PROFILE });
+  await assert.rejects(keep({ ...variables, AWS_PROFILE: 'typo' }), /AWS_PROFILE=typo is not defined in/);
+  await keep({ ...variables, ...STATIC_KEYS, AWS_PROFILE: 'typo' });
+  assert.deepEqual(aws.asked, ['POST /']);
+});
+
+test('every credentials service is retried after a 503', async (context) => {
+  const aws = await AwsMock.start(context);
+  const token = await fileWith(context, 'a-token');
+  const container = (url: string): Record<string, string> => ({
+    AWS_CONTAINER_CREDENTIALS_FULL_URI: `${url}/container`,
+    AWS_CONTAINER_AUTHORIZATION_TOKEN: 'a-token',
+  });
+  for (const source of [
+    {},
+    container(aws.url),
+    // The mock again, under a name that the SDK does not recognize as loopback.
+    container(aws.url.replace('127.0.0.1', '[::ffff:127.0.0.1]')),
+    { AWS_WEB_IDENTITY_TOKEN_FILE: token, AWS_ROLE_ARN: 'arn:aws:iam::1:role/x' },
+  ]) {
+    aws.outages = 3;
+    await keep({ ...aws.variables, ...source });
+    assert.ok(aws.outages < 0);
+  }
+  aws.outages = 1000;
+  await assert.rejects(keep(aws.variables), /the instance metadata service returned none/);
+});
+
+test('a rejected web identity fails at once, with the reason', async (context) => {
+  const aws = await AwsMock.start(context);
+  const identity = { AWS_WEB_IDENTITY_TOKEN_FILE: await fileWith(context, 'forged'), AWS_ROLE_ARN: 'arn:x' };
+  await assert.rejects(keep({ ...aws.variables, ...identity }), /InvalidIdentityToken.*Unknown issuer/);
+  assert.deepEqual(aws.asked, ['POST /']);
+});
+
+test('keys that are still valid stay in use while they cannot be renewed', async (context) => {
+  const aws = await AwsMock.start(context);
+  aws.lifeMs = 200_000;
+  const store = open(aws.variables);
+  await store.put('a', BYTES);
+  aws.outages = 1000;
+  await store.put('b', BYTES);
+  assert.ok(aws.outages < 1000);
+  assert.equal(aws.objects.size, 2);
+});
+
+test("transient errors of S3 are retried, and the others keep S3's explanation", async (context) => {
+  const aws = await AwsMock.start(context);
+  const store = open({ ...aws.variables, ...STATIC_KEYS });
+  aws.bucketErrors.push([503, s3Error('SlowDown', '')], [400, s3Error('RequestTimeout', 'Idle')]);
+  await store.put('a', BYTES);
+  aws.bucketErrors.push([403, s3Error('AccessDenied', 'No policy allows s3:PutObject')]);
+  await assert.rejects(store.put('b', BYTES), /403 AccessDenied: No policy allows s3:PutObject$/);
+  aws.bucketErrors.push([404, s3Error('NoSuchBucket', 'It was deleted')]);
+  await assert.rejects(store.get('a'), /404 NoSuchBucket: It was deleted$/);
 });
 
 test("a bucket's name goes into the host's only where a certificate covers it", () => {

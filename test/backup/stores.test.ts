@@ -8,17 +8,19 @@ import { signed } from '../../src/backup/s3-signature.js';
 import type { BackupStore } from '../../src/backup/store.js';
 import { syncFolder } from '../../src/sync-folder.js';
 import { realEnv, temporaryFolder } from '../pm/real.js';
+import { setAwsVariables } from './aws-mock.js';
 import { startS3 } from './s3-server.js';
 
 /** More than a listing answers at once. */
 const MANY = 1050;
 
 async function s3(context: TestContext, more: Readonly<Record<string, string>> = {}): Promise<BackupStore> {
-  return storeAt('s3://kept/some/where', { ...(await startS3(context)), ...more }, realEnv);
+  setAwsVariables({ ...(await startS3(context)), ...more });
+  return storeAt('s3://kept/some/where', realEnv);
 }
 
 const PLACES: Readonly<Record<string, (context: TestContext) => Promise<BackupStore>>> = {
-  'a folder': async (context) => storeAt(join(await temporaryFolder(context), 'some', 'where'), {}, realEnv),
+  'a folder': async (context) => storeAt(join(await temporaryFolder(context), 'some', 'where'), realEnv),
   S3: (context) => s3(context),
 };
 
@@ -73,7 +75,7 @@ test("calls are signed as in the examples of AWS' documentation", () => {
 });
 
 test('a place that is none is told at once', () => {
-  assert.throws(() => storeAt('gs://bucket/x', {}, realEnv), /neither a folder nor s3:/);
+  assert.throws(() => storeAt('gs://bucket/x', realEnv), /neither a folder nor s3:/);
 });
 
 test('a folder that can not be synced, as on network shares, is as good as one that can', async () => {
@@ -84,7 +86,7 @@ test('a folder that can not be synced, as on network shares, is as good as one t
 
 test('a file that finds no room leaves nothing behind, and the message names it', async (context) => {
   const folder = await temporaryFolder(context);
-  const store = storeAt(folder, {}, realEnv);
+  const store = storeAt(folder, realEnv);
   // A folder stands where the file is to be.
   await mkdir(join(folder, 'packs', 'a', 'b'), { recursive: true });
   await assert.rejects(store.put('packs/a', Buffer.from('x')), /packs\/a could not be written: E/);
