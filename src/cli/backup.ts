@@ -58,7 +58,7 @@ const note = (text: string): void => void process.stderr.write(`talus: ${text}\n
 async function backup(where: string, options: BackupOptions): Promise<void> {
   const env = systemEnv(silentLog);
   const { storeAt } = await import('../backup/address.js');
-  const store = storeAt(where, process.env, env);
+  const store = storeAt(where, env);
   await withAdmin(options, async (client, security) => {
     const [{ ClusterSource, peerAddressOf }, { backUp }, { forgetBefore }] = await Promise.all([
       import('../backup/cluster-source.js'),
@@ -115,7 +115,7 @@ async function restoreInto(where: string, { dataDir, to }: RestoreOptions): Prom
   if ((await contents()).length > 0)
     throw new Error(`${folder} is not empty: a restored cluster needs a folder of its own`);
   const toMs = to === undefined ? undefined : timeOf(to);
-  const store = storeAt(where, process.env, env);
+  const store = storeAt(where, env);
   const newest = await newestManifest(store, note);
   if (newest === undefined) throw new Error(`there is no backup at ${where}`);
   const manifest = toMs === undefined ? newest : await manifestAt(store, toMs, note);
