@@ -10,13 +10,20 @@
  *
  * What stands in brackets came with later versions. An id is two numbers; of pending entries 16 bytes.
  *
- * Talus doesn't remember what producers sent. Entries that consumers gave back (XNACK) have no consumer in Redis. Here they are pending for a
- * consumer without a name, and for so long that XAUTOCLAIM takes them at once.
+ * Entries that consumers released with XNACK are assigned to a placeholder consumer (`isReleasePlaceholder`).
  */
 import { readListpack } from './compact.js';
 import { type Input, MalformedValue } from './input.js';
 import { readLength, readLong, readString } from './strings.js';
-import type { Part, StreamConsumer, StreamEntry, StreamGroup, StreamPending, StreamRest } from './value.js';
+import type {
+  Part,
+  StreamConsumer,
+  StreamEntry,
+  StreamGroup,
+  StreamPending,
+  StreamProducers,
+  StreamRest,
+} from './value.js';
 
 /** Flags of an entry. */
 const DELETED = 1;
@@ -135,19 +142,19 @@ function readRest(input: Input, layout: StreamLayout): StreamRest {
     ? { firstId: readId(input), maxDeletedId: readId(input), entriesAdded: readLong(input) }
     : undefined;
   const groups = readMany(input, (from) => readGroup(from, layout));
-  if (layout.hasProducers) passOverProducers(input);
-  return { count, lastId, counters, groups };
+  return { count, lastId, counters, groups, ...(layout.hasProducers && { producers: readProducers(input) }) };
 }
 
-function passOverProducers(input: Input): void {
-  readLength(input);
-  readLength(input);
-  readMany(input, (producer) => {
-    readString(producer);
-    readMany(producer, (sent) => [readString(sent), readId(sent)]);
-  });
+function readProducers(input: Input): StreamProducers {
+  const seconds = readLength(input);
+  const messagesMax = readLength(input);
+  const messages = readMany(input, () => {
+    const producer = readString(input);
+    return readMany(input, () => ({ producer, name: readString(input), id: readId(input) }));
+  }).flat();
   readLong(input);
   readLong(input);
+  return { seconds, messagesMax, messages };
 }
 
 function readGroup(input: Input, layout: StreamLayout): StreamGroup {

@@ -76,6 +76,15 @@ export interface StreamRest {
   /** Undefined when the writer's version didn't know them. */
   readonly counters: StreamCounters | undefined;
   readonly groups: readonly StreamGroup[];
+  /** Redis 8.6 and later write them. Talus reads them and does not write them. */
+  readonly producers?: StreamProducers;
+}
+
+/** The idempotent messages that a stream remembers, and its limits for them. */
+export interface StreamProducers {
+  readonly seconds: number;
+  readonly messagesMax: number;
+  readonly messages: readonly { readonly producer: Buffer; readonly name: Buffer; readonly id: bigint }[];
 }
 
 export interface StreamCounters {
@@ -97,6 +106,14 @@ export interface StreamPending {
   readonly id: bigint;
   readonly deliveredMs: number;
   readonly deliveries: bigint;
+}
+
+/**
+ * Entries that XNACK has released have no consumer, which Redis 7 cannot load. They are represented as the entries of a consumer without a name
+ * that was never seen, with a delivery time of 0.
+ */
+export function isReleasePlaceholder({ name, seenMs }: StreamConsumer): boolean {
+  return name.length === 0 && seenMs === 0;
 }
 
 export interface StreamConsumer {

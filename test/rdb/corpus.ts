@@ -295,11 +295,7 @@ export const CORPUS: readonly Sample[] = [
   {
     name: 'a stream of Redis 8.8',
     value: stream(27),
-    same: [
-      ...STREAM,
-      'xgroup createconsumer k group ""',
-      'xclaim k group "" 0 6-6 time 0 retrycount 3 force justid',
-    ],
+    same: [...STREAM, 'xnack k group fail ids 1 6-6 retrycount 3 force'],
   },
   {
     name: 'a hash with names and values apart',

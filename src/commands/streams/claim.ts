@@ -5,7 +5,7 @@
  */
 import { CLUSTER_CLOCK_LEVEL } from '../../cluster/features.js';
 import { array, bulk, type Reply } from '../../resp/reply.js';
-import type { EditableStream, Txn } from '../../slot/model/txn.js';
+import type { EditableStream, Txn, WriteContext } from '../../slot/model/txn.js';
 import { type Integer, integerArgument, isWord } from '../arguments.js';
 import { isThere, within } from '../collection.js';
 import { type Args, CommandError, type WriteRow } from '../command.js';
@@ -15,9 +15,11 @@ import { traits } from '../traits.js';
 import {
   consumerAt,
   consumerRow,
+  countDelivery,
   type Group,
   groupAt,
   groupRow,
+  hasIdled,
   PendingEdits,
   pendingRange,
   tellIfNew,
@@ -75,9 +77,9 @@ class Claim {
   }
 
   /** A delivery may lie in the future after slot time was set back. */
-  private idleMs(deliveredMs: number): number {
-    const idleMs = this.nowMs - deliveredMs;
-    return this.rules >= CLUSTER_CLOCK_LEVEL ? Math.max(0, idleMs) : idleMs;
+  private hasIdled(pending: Pending, minIdleMs: number): boolean {
+    const { nowMs, rules } = this;
+    return hasIdled(pending, minIdleMs, rules >= CLUSTER_CLOCK_LEVEL ? Math.max(nowMs, pending.deliveredMs) : nowMs);
   }
 
   private takeOne(id: StreamId, entry: Buffer | undefined, terms: Terms): Reply | 'gone' | undefined {
@@ -88,16 +90,16 @@ class Claim {
       return 'gone';
     }
     if (pending === undefined && !terms.force) return undefined;
-    if (pending !== undefined && this.idleMs(pending.deliveredMs) < terms.minIdleMs) return undefined;
+    if (pending !== undefined && !this.hasIdled(pending, terms.minIdleMs)) return undefined;
     const before = pending?.deliveries ?? 1n;
-    const deliveries = terms.deliveries ?? (terms.justIds ? before : before + 1n);
+    const deliveries = terms.deliveries ?? (terms.justIds ? before : countDelivery(before, this.rules));
     this.edits.set(id, { consumer: this.args[3]!, deliveredMs: terms.deliveredMs, deliveries });
     this.isActive = true;
     return terms.justIds ? bulk(idText(id)) : entryReply({ key: entryKey(id), value: entry });
   }
 }
 
-function claimOn(txn: Txn, args: Args, nowMs: number, rules: number): Claim {
+function claimOn(txn: Txn, args: Args, { nowMs, rules }: WriteContext): Claim {
   if (!isThere(txn, args[1]!, 'stream')) throw noGroup(args[1]!, args[2]!);
   const stream = txn.editStream(args[1]!);
   const claim = new Claim(stream, args, nowMs, rules);
@@ -121,8 +123,9 @@ const xclaim = {
   arity: -6,
   ...traits('stream', ['write', 'fast']),
   keys: UPDATE_KEY,
-  write(txn, args, { nowMs, rules }) {
-    const claim = claimOn(txn, args, nowMs, rules);
+  write(txn, args, context) {
+    const { nowMs } = context;
+    const claim = claimOn(txn, args, context);
     const { ids, lastId, terms } = claimOptions(args, nowMs);
     const taken = claim.take(ids, terms);
     const { group } = claim;
@@ -194,9 +197,10 @@ const xautoclaim = {
   ...traits('stream', ['write', 'fast']),
   keys: DELETE_KEY,
   validate: (args: Args) => void autoclaimOptions(args),
-  write(txn, args, { nowMs, rules }) {
+  write(txn, args, context) {
+    const { nowMs } = context;
     const { minIdleMs, from, count, justIds } = autoclaimOptions(args);
-    const claim = claimOn(txn, args, nowMs, rules);
+    const claim = claimOn(txn, args, context);
     const terms = { minIdleMs, deliveredMs: nowMs, deliveries: undefined, force: false, justIds };
     const { taken, gone, next } = takeFrom(claim, from, count, terms);
     claim.finish();

@@ -5,6 +5,7 @@
  *   DELREF   entries go, and out of every group, too
  *   ACKED    entries go only where every group has read and acknowledged them
  */
+
 import { array, integer, type Reply } from '../../resp/reply.js';
 import type { Txn } from '../../slot/model/txn.js';
 import { integerArgument, isWord } from '../arguments.js';
@@ -17,26 +18,24 @@ import { type Group, groupsOf, PendingEdits } from './group-rows.js';
 import { idArgument, type StreamId } from './id.js';
 import { entryKey } from './rows.js';
 import { deleteEntries } from './stream.js';
+import { REFERENCE_MODES, type ReferenceMode } from './trim.js';
 
 const NO_ENTRY = integer(-1);
 const DONE = integer(1);
 const STILL_PENDING = integer(2);
 
-const MODES = ['keepref', 'delref', 'acked'] as const;
-type Mode = (typeof MODES)[number];
-
 interface Options {
   readonly ids: readonly StreamId[];
-  readonly mode: Mode;
+  readonly mode: ReferenceMode;
 }
 
 /** [KEEPREF | DELREF | ACKED] IDS COUNT ID ..., in any order. */
 function optionsFrom(first: number, args: Args): Options {
   let ids: readonly StreamId[] | undefined;
-  let mode: Mode | undefined;
+  let mode: ReferenceMode | undefined;
   for (let at = first; at < args.length; at++) {
     const word = args[at]!;
-    const given = MODES.find((name) => isWord(word, name));
+    const given = REFERENCE_MODES.find((name) => isWord(word, name));
     if (given !== undefined && mode === undefined) mode = given;
     else if (isWord(word, 'ids') && ids === undefined && at + 1 < args.length) {
       ids = countedIds(args, at + 1);

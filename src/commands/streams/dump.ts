@@ -1,8 +1,19 @@
 /**
  * Streams between their rows here and Redis' own serialization (src/rdb), for DUMP and RESTORE.
  */
+
 import { packed } from '../../bytes.js';
-import type { Part, StreamEntry, StreamGroup, StreamRest, Value } from '../../rdb/value.js';
+import { STREAMS_8_LEVEL } from '../../cluster/features.js';
+import {
+  isReleasePlaceholder,
+  type Part,
+  type StreamConsumer,
+  type StreamEntry,
+  type StreamGroup,
+  type StreamProducers,
+  type StreamRest,
+  type Value,
+} from '../../rdb/value.js';
 import type { Change, EditableStream, Stream, Txn } from '../../slot/model/txn.js';
 import { within } from '../collection.js';
 import {
@@ -11,11 +22,14 @@ import {
   countOf,
   groupRow,
   groupsOf,
+  isReleased,
   PendingEdits,
   pendingEntries,
   pendingRange,
+  releasedEntry,
 } from './group-rows.js';
 import { ALL_IDS } from './id.js';
+import { PRODUCER_LIMITS_MAX, rememberMessage, setProducerLimits } from './producer-rows.js';
 import { extentOf, readUpTo } from './progress.js';
 import { allEntries, encodeHead, encodeWords, entryKey, idOfRow, wordsOf } from './rows.js';
 
@@ -48,12 +62,23 @@ function deliveriesOf(stream: Stream, group: Buffer): Pick<StreamGroup, 'pending
     owned.set(packed(consumer.name), ids);
     return { ...consumer, ids };
   });
+  if (pending.some(isReleased) && !owned.has('')) {
+    const ids: bigint[] = [];
+    owned.set('', ids);
+    consumers.push({ name: Buffer.alloc(0), seenMs: 0, activeMs: undefined, ids });
+  }
   for (const { id, consumer } of pending) owned.get(packed(consumer))!.push(id);
-  return { pending, consumers };
+  return { pending: pending.map((one) => (isReleased(one) ? { ...one, deliveredMs: 0 } : one)), consumers };
 }
 
 /** False where the parts contradict each other; then what was written must go. */
-export function storeStream(txn: Txn, key: Buffer, parts: readonly Part[]): boolean {
+export function storeStream(
+  txn: Txn,
+  key: Buffer,
+  parts: readonly Part[],
+  nowMs: number,
+  rules: number,
+): boolean {
   const entries = parts.flatMap((part) => (part.kind === 'stream' ? part.entries : []));
   const last = parts.at(-1);
   const rest = last?.kind === 'stream' ? last.rest : undefined;
@@ -65,10 +90,20 @@ export function storeStream(txn: Txn, key: Buffer, parts: readonly Part[]): bool
     entries.map(({ id, words }) => ({ key: entryKey(id), value: encodeWords(words) })),
     encodeHead({ lastId, maxDeletedId, entriesAdded }),
   );
-  const groups = rest.groups.map((group) => rowsOf(stream, group));
+  const groups = rest.groups.map((group) => rowsOf(stream, group, rules));
   const names = new Set(rest.groups.map(({ name }) => packed(name)));
   if (names.size < groups.length || groups.includes(undefined)) return false;
   stream.write(groups.flatMap((rows) => rows!));
+  return (
+    rules < STREAMS_8_LEVEL || rest.producers === undefined || storeProducers(stream, rest.producers, nowMs)
+  );
+}
+
+function storeProducers(stream: EditableStream, producers: StreamProducers, nowMs: number): boolean {
+  const { seconds, messagesMax, messages } = producers;
+  if (seconds > PRODUCER_LIMITS_MAX.seconds || messagesMax > PRODUCER_LIMITS_MAX.messages) return false;
+  setProducerLimits(stream, { seconds, messages: messagesMax });
+  for (const message of messages) rememberMessage(stream, message, nowMs);
   return true;
 }
 
@@ -81,16 +116,22 @@ function isInOrder(entries: readonly StreamEntry[], { count, lastId }: StreamRes
 function rowsOf(
   stream: EditableStream,
   { name, lastId, entriesRead, pending, consumers }: StreamGroup,
+  rules: number,
 ): readonly Change[] | undefined {
   const edits = new PendingEdits(stream.rows, name);
   edits.load(pending.map(({ id }) => id));
   const unowned = new Map(pending.map((one) => [one.id, one]));
   let isSound = unowned.size === pending.length;
+  const placeholders = new Set<StreamConsumer>();
   for (const consumer of consumers) {
+    const holdsReleased = rules >= STREAMS_8_LEVEL && isReleasePlaceholder(consumer);
+    if (holdsReleased) placeholders.add(consumer);
     for (const id of consumer.ids) {
       const one = unowned.get(id);
       if (one === undefined) return undefined;
-      edits.set(id, { ...one, consumer: consumer.name });
+      const isOwned = !holdsReleased || one.deliveredMs !== 0;
+      if (isOwned) placeholders.delete(consumer);
+      edits.set(id, isOwned ? { ...one, consumer: consumer.name } : releasedEntry(one.deliveries));
       unowned.delete(id);
     }
   }
@@ -98,5 +139,6 @@ function rowsOf(
     unowned.size === 0 && new Set(consumers.map((one) => packed(one.name))).size === consumers.length;
   const read = entriesRead ?? readUpTo(extentOf(stream), lastId);
   const group = groupRow({ name, lastId, entriesRead: read });
-  return isSound ? [group, ...consumers.map((one) => consumerRow(name, one)), ...edits.changes()] : undefined;
+  const consumerRows = consumers.filter((one) => !placeholders.has(one)).map((one) => consumerRow(name, one));
+  return isSound ? [group, ...consumerRows, ...edits.changes()] : undefined;
 }

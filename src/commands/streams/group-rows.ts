@@ -3,13 +3,16 @@
  *
  *   group     u8 1 | name                                            ->  u128 last delivered id | i64 entries read (-1: unknown)
  *   consumer  u8 2 | u32 length, group | name                        ->  i64 seen at ms | i64 active at ms (-1: never)
- *   pending   u8 3 | u32 length, group | u128 id                     ->  i64 delivered at ms | i64 deliveries | consumer
+ *   pending   u8 3 | u32 length, group | u128 id                     ->  i64 delivered at ms (-1: released) | i64 deliveries | consumer
  *   owned     u8 4 | u32 length, group | u32 length, consumer | u128 id  ->  nothing
  *
  * Invariant: each pending row has its owned row, and each owned row its pending row; the consumer of both exists. By the one an id is
- * found, by the other what a consumer holds; how many there are, ranks tell.
+ * found, by the other what a consumer holds; how many there are, ranks tell. The exception is an entry that XNACK has released: it has no
+ * consumer and no owned row.
  */
+import { STREAMS_8_LEVEL } from '../../cluster/features.js';
 import type { Change, Ordered, Pair, Stream, Txn } from '../../slot/model/txn.js';
+import { INT64_MAX } from '../arguments.js';
 import { within } from '../collection.js';
 import { ALL_IDS, ID_BYTES, ID_MAX, type IdRange, readId, type StreamId, writeId } from './id.js';
 import { idOfRow, type RowRange } from './rows.js';
@@ -43,6 +46,26 @@ export interface Pending {
   readonly consumer: Buffer;
   readonly deliveredMs: number;
   readonly deliveries: bigint;
+}
+
+const RELEASED_MS = -1;
+
+export function releasedEntry(deliveries: bigint): Pending {
+  return { consumer: NOTHING, deliveredMs: RELEASED_MS, deliveries };
+}
+
+export function isReleased({ deliveredMs }: Pending): boolean {
+  return deliveredMs === RELEASED_MS;
+}
+
+/** A released entry counts as idle for ever. */
+export function hasIdled(pending: Pending, minIdleMs: number, nowMs: number): boolean {
+  return isReleased(pending) || nowMs - pending.deliveredMs >= minIdleMs;
+}
+
+/** The delivery count after one more delivery. It stays at the maximum, which is how XNACK FATAL marks an entry. */
+export function countDelivery(deliveries: bigint, rules: number): bigint {
+  return deliveries === INT64_MAX && rules >= STREAMS_8_LEVEL ? deliveries : deliveries + 1n;
 }
 
 export function groupAt({ rows }: Stream, name: Buffer): Group | undefined {
@@ -175,7 +198,7 @@ export function consumerKey(group: Buffer, name: Buffer): Buffer {
 }
 
 /** Names with their lengths before them: so none is the beginning of another. */
-function keyOf(part: number, names: readonly Buffer[], id?: StreamId): Buffer {
+export function keyOf(part: number, names: readonly Buffer[], id?: StreamId): Buffer {
   const nameBytes = names.reduce((sum, name) => sum + 4 + name.length, 0);
   const key = Buffer.allocUnsafe(1 + nameBytes + (id === undefined ? 0 : ID_BYTES));
   let at = key.writeUInt8(part, 0);
@@ -192,7 +215,7 @@ function rowsUnder({ rows }: Stream, prefix: Buffer): Pair[] {
   return countOf(range) === 0 ? [] : [...rows.from(range.from, 'up', countOf(range))];
 }
 
-function rangeUnder(rows: Ordered, prefix: Buffer): RowRange {
+export function rangeUnder(rows: Ordered, prefix: Buffer): RowRange {
   return { from: rows.below(prefix), to: rows.below(afterAll(prefix)) };
 }
 
@@ -257,10 +280,13 @@ export class PendingEdits {
     const changes: Change[] = [
       { key: keyOf(PENDING, [this.group], id), value: after && pendingValue(after) },
     ];
-    if (before !== undefined && after?.consumer.equals(before.consumer)) return changes;
+    const [oldOwner, newOwner] = [before, after].map((one) =>
+      !one || isReleased(one) ? undefined : one.consumer,
+    );
+    if (oldOwner !== undefined && newOwner?.equals(oldOwner)) return changes;
     const owned = (consumer: Buffer): Buffer => keyOf(OWNED, [this.group, consumer], id);
-    if (before !== undefined) changes.push({ key: owned(before.consumer), value: undefined });
-    if (after !== undefined) changes.push({ key: owned(after.consumer), value: NOTHING });
+    if (oldOwner !== undefined) changes.push({ key: owned(oldOwner), value: undefined });
+    if (newOwner !== undefined) changes.push({ key: owned(newOwner), value: NOTHING });
     return changes;
   }
 }

@@ -1,6 +1,7 @@
 /**
  * XGROUP and XACK: groups of consumers, who share a stream's entries among them, and what they say is done.
  */
+
 import { error, integer, OK } from '../../resp/reply.js';
 import type { EditableStream, Txn } from '../../slot/model/txn.js';
 import { integerArgument, isWord } from '../arguments.js';
@@ -24,6 +25,7 @@ import {
   UNKNOWN,
 } from './group-rows.js';
 import { edgeArgument, idArgument } from './id.js';
+import { limitRead } from './progress.js';
 import { encodeHead, headOf, idOfRow, NEW_HEAD } from './rows.js';
 
 /** What Redis says to a subcommand whose arguments make no sense. */
@@ -82,7 +84,7 @@ const create = {
   ...traits('stream', ['write', 'denyoom']),
   keys: keys(keyAt(2, 'RW', 'insert')),
   validate: (args: Args) => void groupOptions(args, true),
-  write(txn, args) {
+  write(txn, args, { rules }) {
     const [, , key, name, start] = args as [Buffer, Buffer, Buffer, Buffer, Buffer];
     const { makesStream, entriesRead } = groupOptions(args, true);
     const isNew = !isThere(txn, key, 'stream');
@@ -92,7 +94,8 @@ const create = {
     if (groupAt(stream, name) !== undefined) {
       throw new CommandError('BUSYGROUP Consumer Group name already exists');
     }
-    stream.write([groupRow({ name, lastId, entriesRead })], isNew ? encodeHead(NEW_HEAD) : undefined);
+    const group = { name, lastId, entriesRead: limitRead(headOf(stream), entriesRead, rules) };
+    stream.write([groupRow(group)], isNew ? encodeHead(NEW_HEAD) : undefined);
     return OK;
   },
 } as const satisfies WriteRow;
@@ -106,12 +109,12 @@ const setId = {
   ...traits('stream', ['write']),
   keys: keys(keyAt(2, 'RW', 'update')),
   validate: (args: Args) => void groupOptions(args, false),
-  write(txn, args) {
+  write(txn, args, { rules }) {
     const [, , key, name, start] = args as [Buffer, Buffer, Buffer, Buffer, Buffer];
     const { entriesRead } = groupOptions(args, false);
     const stream = streamWith(txn, key, name);
     const lastId = isWord(start, '$') ? headOf(stream).lastId : edgeArgument(start, 0n);
-    stream.write([groupRow({ name, lastId, entriesRead })]);
+    stream.write([groupRow({ name, lastId, entriesRead: limitRead(headOf(stream), entriesRead, rules) })]);
     return OK;
   },
 } as const satisfies WriteRow;

@@ -3,6 +3,7 @@
  *
  * There is no radix tree here; its figures are those that Redis would have of as many small entries.
  */
+
 import { array, bulk, error, integer, map, NULL, type Reply } from '../../resp/reply.js';
 import type { ReadContext, Stream, View } from '../../slot/model/txn.js';
 import { inInt64, integerArgument, isWord } from '../arguments.js';
@@ -29,6 +30,7 @@ import {
   UNKNOWN,
 } from './group-rows.js';
 import { ALL_IDS, idText, type StreamId } from './id.js';
+import { summarizeProducers } from './producer-rows.js';
 import { type Extent, extentOf, lagOf } from './progress.js';
 import { allEntries, entryReply, streamAt } from './rows.js';
 
@@ -63,12 +65,13 @@ const stream = {
   summary: 'Returns information about a stream.',
   complexity: 'O(log(N)), and O(M) for the M entries shown by FULL.',
   arity: -3,
-  read(view, args) {
+  read(view, args, { nowMs }) {
     const found = streamOf(view, args[2]!);
     const most = fullCount(args);
     const extent = extentOf(found);
     return record([
       ...extentFields(extent),
+      ...producerFields(found, nowMs),
       ...(most === undefined ? ends(found) : full(found, extent, most)),
     ]);
   },
@@ -102,6 +105,18 @@ function extentFields({ count, lastId, maxDeletedId, entriesAdded, firstId }: Ex
   ];
 }
 
+/** Only a stream that uses idempotent messages has these fields, because older clients parse the reply by position. */
+function producerFields(found: Stream, nowMs: number): readonly Field[] {
+  const summary = summarizeProducers(found, nowMs);
+  if (summary === undefined) return [];
+  return [
+    ['idmp-duration', integer(summary.seconds)],
+    ['idmp-maxsize', integer(summary.messages)],
+    ['pids-tracked', integer(summary.producers)],
+    ['iids-tracked', integer(summary.remembered)],
+  ];
+}
+
 function ends(found: Stream): readonly Field[] {
   const { from, to } = allEntries(found);
   const entryAt = (rank: number): Reply => (from < to ? entryReply(found.rows.at(rank)!) : NULL);
@@ -125,11 +140,14 @@ function full(found: Stream, extent: Extent, most: number): readonly Field[] {
 function fullGroup(found: Stream, extent: Extent, group: Group, most: number): Reply {
   const pending = firstPending(found, group.name, undefined, most);
   const consumers = consumersOf(found, group.name);
+  const pendingCount = countOf(pendingRange(found, group.name));
+  const owned = consumers.reduce((sum, { name }) => sum + countOf(ownedRange(found, group.name, name)), 0);
   return record([
     ['name', bulk(group.name)],
     ['last-delivered-id', idReply(group.lastId)],
     ...progressFields(extent, group),
-    ['pel-count', integer(countOf(pendingRange(found, group.name)))],
+    ['pel-count', integer(pendingCount)],
+    ...(owned < pendingCount ? [['nacked-count', integer(pendingCount - owned)] as const] : []),
     ['pending', array(pending.map((one) => array([idReply(one.id), bulk(one.consumer), ...delivery(one)])))],
     ['consumers', array(consumers.map((consumer) => fullConsumer(found, group.name, consumer, most)))],
   ]);
@@ -162,7 +180,7 @@ function firstPending(
 }
 
 function delivery({ deliveredMs, deliveries }: PendingEntry): readonly Reply[] {
-  return [integer(deliveredMs), count64(deliveries)];
+  return [integer(Math.max(0, deliveredMs)), count64(deliveries)];
 }
 
 function progressFields(extent: Extent, group: Group): readonly Field[] {

@@ -11,6 +11,8 @@ import {
   consumersOf,
   countOf,
   groupAt,
+  hasIdled,
+  isReleased,
   ownedRange,
   type PendingEntry,
   pendingEntries,
@@ -79,14 +81,15 @@ function list(stream: Stream, group: Buffer, options: PendingOptions, nowMs: num
   const found: Reply[] = [];
   if (count === 0) return array(found);
   for (const pending of pendingEntries(stream, group, consumer, ids, count)) {
-    if (Math.max(0, nowMs - pending.deliveredMs) >= minIdleMs) found.push(pendingReply(pending, nowMs));
+    if (hasIdled(pending, minIdleMs, Math.max(nowMs, pending.deliveredMs))) found.push(pendingReply(pending, nowMs));
     if (found.length === count) break;
   }
   return array(found);
 }
 
-function pendingReply({ id, consumer, deliveredMs, deliveries }: PendingEntry, nowMs: number): Reply {
-  const idleMs = Math.max(0, nowMs - deliveredMs);
+function pendingReply(pending: PendingEntry, nowMs: number): Reply {
+  const { id, consumer, deliveredMs, deliveries } = pending;
+  const idleMs = isReleased(pending) ? -1 : Math.max(0, nowMs - deliveredMs);
   return array([bulk(idText(id)), bulk(consumer), integer(idleMs), integer(inInt64(deliveries)!)]);
 }
 

@@ -4,6 +4,7 @@
  * Ids don't count, so a group keeps a count of its own, which holds as long as nothing was deleted ahead of it. Where it doesn't hold, the
  * count can still be told at the stream's two ends; elsewhere it is unknown until the group gets to the end.
  */
+import { STREAMS_8_LEVEL } from '../../cluster/features.js';
 import type { Stream } from '../../slot/model/txn.js';
 import { type Group, UNKNOWN } from './group-rows.js';
 import type { StreamId } from './id.js';
@@ -19,20 +20,49 @@ export function extentOf(stream: Stream): Extent {
   return { ...headOf(stream), count: BigInt(entryCount(stream)), firstId: firstId(stream) };
 }
 
-/** Entries that the group has still to read; undefined: nobody can tell. */
+/** The number of entries that the group has yet to read; undefined if it cannot be computed. */
 export function lagOf(extent: Extent, { lastId, entriesRead }: Group): bigint | undefined {
-  if (extent.entriesAdded === 0n) return 0n;
-  const read = isCounted(extent, entriesRead, lastId) ? entriesRead : readUpTo(extent, lastId);
-  return read === UNKNOWN ? undefined : extent.entriesAdded - read;
+  const { count, entriesAdded, firstId, maxDeletedId } = extent;
+  if (entriesAdded === 0n || count === 0n) return 0n;
+  if (lastId < firstId && maxDeletedId < firstId) return count;
+  const isExact = entriesRead !== UNKNOWN && !hasDeletedFrom(extent, lastId);
+  const read = isExact ? entriesRead : estimateRead(extent, lastId);
+  if (read === UNKNOWN) return undefined;
+  // A counter that an earlier release stored, or that a client set, may be out of range.
+  const lag = BigInt.asIntN(64, entriesAdded - read);
+  return lag < 0n ? 0n : lag > count ? count : lag;
 }
 
-/** The group's count once it has read the entry at `id`, the next after its last one. */
-export function readWith(extent: Extent, entriesRead: bigint, id: StreamId): bigint {
-  if (isCounted(extent, entriesRead, id)) return entriesRead + 1n;
-  return extent.entriesAdded === 0n ? entriesRead : readUpTo(extent, id);
+/** The group's counter after it has read the entries with these ids, which follow its last one. */
+export function countRead(extent: Extent, group: Group, ids: readonly StreamId[], rules: number): bigint {
+  let { lastId, entriesRead } = group;
+  for (const id of ids) {
+    const isExact =
+      rules < STREAMS_8_LEVEL
+        ? isCounted(extent, entriesRead, id)
+        : entriesRead !== UNKNOWN && lastId >= extent.firstId && !hasDeletedFrom(extent, lastId);
+    if (isExact) entriesRead += 1n;
+    else if (extent.entriesAdded > 0n)
+      entriesRead = rules < STREAMS_8_LEVEL ? readUpTo(extent, id) : estimateRead(extent, id);
+    lastId = id;
+  }
+  return entriesRead;
 }
 
-/** Whether a count that was right at `id` goes on being right: nothing was deleted from there on. */
+/** The counter for ENTRIESREAD: a group cannot have read more entries than were added. */
+export function limitRead({ entriesAdded }: StreamHead, entriesRead: bigint, rules: number): bigint {
+  return rules >= STREAMS_8_LEVEL && entriesRead > entriesAdded ? entriesAdded : entriesRead;
+}
+
+function hasDeletedFrom({ maxDeletedId }: Extent, id: StreamId): boolean {
+  return maxDeletedId !== 0n && id <= maxDeletedId;
+}
+
+function estimateRead(extent: Extent, id: StreamId): bigint {
+  return id !== 0n && id < extent.maxDeletedId ? UNKNOWN : readUpTo(extent, id);
+}
+
+/** The rule for log entries below STREAMS_8_LEVEL. Whether a count that was right at `id` goes on being right: nothing was deleted from there on. */
 function isCounted({ count, firstId, maxDeletedId }: Extent, entriesRead: bigint, id: StreamId): boolean {
   const hasGap = count > 0n && maxDeletedId !== 0n && firstId <= maxDeletedId && id <= maxDeletedId;
   return entriesRead !== UNKNOWN && !hasGap;

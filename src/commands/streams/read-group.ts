@@ -1,6 +1,7 @@
 /**
  * XREADGROUP: new entries of streams for one consumer of a group, or those that it was given before and has not acknowledged.
  */
+import { STREAMS_8_LEVEL } from '../../cluster/features.js';
 import { array, bulk, keyed, NULL_ARRAY, type Reply } from '../../resp/reply.js';
 import type { Change, EditableStream, Pair, Txn } from '../../slot/model/txn.js';
 import { isWord } from '../arguments.js';
@@ -13,6 +14,7 @@ import {
   type Consumer,
   consumerAt,
   consumerRow,
+  countDelivery,
   type Group,
   groupAt,
   groupRow,
@@ -21,7 +23,7 @@ import {
   tellIfNew,
 } from './group-rows.js';
 import { ID_MAX, idArgument, idText, type StreamId } from './id.js';
-import { extentOf, readWith } from './progress.js';
+import { countRead, extentOf } from './progress.js';
 import { type ReadOptions, readOptions } from './read-options.js';
 import { entriesBetween, entryKey, entryReply, idOfRow, streamAt } from './rows.js';
 import { groupReadWaits } from './waits.js';
@@ -29,8 +31,11 @@ import { groupReadWaits } from './waits.js';
 /** `>`, as an id that no entry can follow. */
 const NEW_ENTRIES = ID_MAX;
 
-const DOLLAR =
-  'ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.';
+function meaninglessId(sign: '$' | '+'): CommandError {
+  return new CommandError(
+    `ERR The ${sign} ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The ${sign} ID would just return an empty result set.`,
+  );
+}
 
 const xreadgroup = {
   name: 'xreadgroup',
@@ -44,30 +49,31 @@ const xreadgroup = {
   keys: keys(keysOfStreams(4)),
   waits: groupReadWaits,
   validate: (args: Args) => void readOptions(args, 'xreadgroup'),
-  write(txn, args, { nowMs }) {
+  write(txn, args, { nowMs, rules }) {
     const options = readOptions(args, 'xreadgroup');
     txn.prefetch(options.keys);
     const after = options.keys.map((key, i) =>
-      afterArgument(txn, key, options.group!.name, options.after[i]!),
+      afterArgument(txn, key, options.group!.name, options.after[i]!, rules),
     );
     const found = options.keys.flatMap((key, i): [Reply, Reply][] => {
       const stream = txn.editStream(key);
       tellIfNew(txn, key, stream, options.group!.name, options.group!.consumer);
-      const entries = new GroupRead(stream, options, nowMs).read(after[i]!);
+      const entries = new GroupRead(stream, options, nowMs, rules).read(after[i]!);
       return entries === undefined ? [] : [[bulk(key), array(entries)]];
     });
     return found.length === 0 ? NULL_ARRAY : keyed(found);
   },
 } as const satisfies WriteRow;
 
-function afterArgument(txn: Txn, key: Buffer, group: Buffer, after: Buffer): StreamId {
+function afterArgument(txn: Txn, key: Buffer, group: Buffer, after: Buffer, rules: number): StreamId {
   const stream = streamAt(txn, key);
   if (stream === undefined || groupAt(stream, group) === undefined) {
     throw new CommandError(
       `NOGROUP No such key '${quoted(key)}' or consumer group '${quoted(group)}' in XREADGROUP with GROUP option`,
     );
   }
-  if (isWord(after, '$')) throw new CommandError(DOLLAR);
+  if (isWord(after, '$')) throw meaninglessId('$');
+  if (isWord(after, '+') && rules >= STREAMS_8_LEVEL) throw meaninglessId('+');
   return isWord(after, '>') ? NEW_ENTRIES : idArgument(after);
 }
 
@@ -81,6 +87,7 @@ class GroupRead {
     private readonly stream: EditableStream,
     private readonly options: ReadOptions,
     private readonly nowMs: number,
+    private readonly rules: number,
   ) {
     const { name, consumer } = options.group!;
     this.group = groupAt(stream, name)!;
@@ -102,8 +109,7 @@ class GroupRead {
       return undefined;
     }
     const ids = entries.map(idOfRow);
-    const extent = extentOf(stream);
-    const entriesRead = ids.reduce((read, id) => readWith(extent, read, id), group.entriesRead);
+    const entriesRead = countRead(extentOf(stream), group, ids, this.rules);
     const moved = groupRow({ ...group, lastId: ids.at(-1)!, entriesRead });
     if (this.options.isAcknowledged) {
       this.finish(consumer, [moved]);
@@ -136,7 +142,11 @@ class GroupRead {
       // Deleted or trimmed, but still to be acknowledged.
       if (value === undefined) return array([bulk(idText(id)), NULL_ARRAY]);
       const pending = edits.get(id)!;
-      edits.set(id, { ...pending, deliveredMs: nowMs, deliveries: pending.deliveries + 1n });
+      edits.set(id, {
+        ...pending,
+        deliveredMs: nowMs,
+        deliveries: countDelivery(pending.deliveries, this.rules),
+      });
       return entryReply({ key: entryKey(id), value });
     });
     this.finish(consumer, []);

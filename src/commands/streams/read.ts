@@ -10,7 +10,7 @@ import { keys, keysOfStreams } from '../key-specs.js';
 import { traits } from '../traits.js';
 import { ID_MAX, idArgument, type StreamId } from './id.js';
 import { readOptions } from './read-options.js';
-import { entriesBetween, entryReply, headOf, streamAt } from './rows.js';
+import { beforeLastEntry, entriesBetween, entryReply, headOf, streamAt } from './rows.js';
 import { readWaits } from './waits.js';
 
 const xread = {
@@ -23,6 +23,7 @@ const xread = {
   arity: -4,
   ...traits(['stream', 'blocking'], ['readonly', 'blocking']),
   keys: keys(keysOfStreams(1)),
+  optionsLevel: (args: Args) => (readOptions(args, 'xread').after.some((id) => isWord(id, '+')) ? 7 : 2),
   waits: readWaits,
   validate: (args: Args) => void readOptions(args, 'xread'),
   read(view, args) {
@@ -46,6 +47,7 @@ interface Wanted {
 function wantedOf(view: View, key: Buffer, after: Buffer): Wanted {
   const stream = streamAt(view, key);
   if (isWord(after, '$')) return { key, stream, last: stream === undefined ? 0n : headOf(stream).lastId };
+  if (isWord(after, '+')) return { key, stream, last: stream === undefined ? 0n : beforeLastEntry(stream) };
   if (isWord(after, '>')) {
     throw new CommandError(
       'ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.',

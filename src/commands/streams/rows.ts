@@ -4,7 +4,8 @@
  *   head   u128 last id | u128 highest id ever deleted | u64 entries ever added
  *   entry  u8 9 | u128 id  ->  its words, each with its length as a varint
  *
- * Entries are the last rows, so that those added leave full pages behind. Before them come groups (stream-group-rows.ts).
+ * Entries are the last rows, so that those added leave full pages behind. Before them come groups (group-rows.ts) and producers
+ * (producer-rows.ts).
  */
 import { ByteReader, ByteWriter } from '../../bytes.js';
 import { array, bulk, type Reply } from '../../resp/reply.js';
@@ -105,4 +106,10 @@ export function entriesBetween({ rows }: Stream, { from, to }: IdRange): RowRang
 export function firstId({ rows }: Stream): StreamId {
   const first = rows.at(rows.below(FIRST_ENTRY));
   return first === undefined ? 0n : idOfRow(first);
+}
+
+/** The id after which only the last entry follows, which is what `+` means to XREAD. */
+export function beforeLastEntry(stream: Stream): StreamId {
+  const { from, to } = allEntries(stream);
+  return from < to ? idOfRow(stream.rows.at(to - 1)!) - 1n : 0n;
 }

@@ -4,6 +4,7 @@
  * An id that the server chooses is made of the entry's slot time, so all replicas choose the same. Where the key's type is looked at before
  * the ids are, as in Redis, ids are not checked at the gate.
  */
+
 import { array, bulk, EMPTY_ARRAY, integer, NULL, NULL_ARRAY, type Reply } from '../../resp/reply.js';
 import type { Txn, View } from '../../slot/model/txn.js';
 import { integerArgument, isWord } from '../arguments.js';
@@ -25,6 +26,8 @@ import {
   type StreamId,
   sequenceOf,
 } from './id.js';
+import { type Idempotence, identifyMessage, parseIdempotence } from './idempotence.js';
+import { findMessage, rememberMessage } from './producer-rows.js';
 import {
   encodeHead,
   encodeWords,
@@ -50,14 +53,19 @@ const xadd = {
   ...traits('stream', ['write', 'denyoom', 'fast']),
   keys: UPDATE_KEY,
   validate: (args: Args) => void addOptions(args),
+  optionsLevel: (args: Args) => addOptions(args).level,
   write(txn, args, { nowMs }) {
-    const { wanted, firstWord, onlyExisting, trim } = addOptions(args);
+    const { wanted, firstWord, onlyExisting, trim, idempotence } = addOptions(args);
     if (!isThere(txn, args[1]!, 'stream') && onlyExisting) return NULL;
     const stream = txn.editStream(args[1]!);
+    const message = idempotence && identifyMessage(idempotence, args.slice(firstWord));
+    const originalId = message && findMessage(stream, message, nowMs);
+    if (originalId !== undefined) return bulk(idText(originalId));
     const head = headOf(stream);
     const id = nextId(head.lastId, wanted, nowMs);
     const entry = { key: entryKey(id), value: encodeWords(args.slice(firstWord)) };
     stream.write([entry], encodeHead({ ...head, lastId: id, entriesAdded: head.entriesAdded + 1n }));
+    if (message !== undefined) rememberMessage(stream, { ...message, id }, nowMs);
     if (trim !== undefined) trimStream(stream, trim);
     return bulk(idText(id));
   },
@@ -69,13 +77,23 @@ interface AddOptions {
   readonly firstWord: number;
   readonly onlyExisting: boolean;
   readonly trim: Trim | undefined;
+  readonly idempotence: Idempotence | undefined;
+  /** The feature level that these options need. */
+  readonly level: number;
 }
 
 function addOptions(args: Args): AddOptions {
   const trim = new TrimOptions();
   let onlyExisting = false;
+  let idempotence: Idempotence | undefined;
   let at = 2;
   for (;;) {
+    const option = parseIdempotence(args, at, idempotence !== undefined);
+    if (option !== undefined) {
+      idempotence = option;
+      at += option.name === undefined ? 2 : 3;
+      continue;
+    }
     const isForExisting = at < args.length && isWord(args[at]!, 'nomkstream');
     onlyExisting ||= isForExisting;
     const next = isForExisting ? at + 1 : trim.take(args, at);
@@ -84,13 +102,16 @@ function addOptions(args: Args): AddOptions {
   }
   const id = args[at];
   const wanted = id === undefined || isWord(id, '*') ? undefined : newIdArgument(id);
+  if (wanted !== undefined && idempotence !== undefined)
+    throw new CommandError('ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs');
   const trimmed = trim.finish();
   const words = args.length - at - 1;
   if (words < 2 || words % 2 === 1) throw new CommandError(wrongArity('xadd'));
   if (wanted?.ms === 0n && (wanted.sequence ?? 0n) === 0n) {
     throw new CommandError('ERR The ID specified in XADD must be greater than 0-0');
   }
-  return { wanted, firstWord: at + 1, onlyExisting, trim: trimmed };
+  const level = idempotence === undefined && trim.references === undefined ? 2 : 7;
+  return { wanted, firstWord: at + 1, onlyExisting, trim: trimmed, idempotence, level };
 }
 
 const EXHAUSTED = 'ERR The stream has exhausted the last possible ID, unable to add more items';
@@ -229,6 +250,7 @@ const xtrim = {
   ...traits('stream', ['write']),
   keys: DELETE_KEY,
   validate: (args: Args) => void trimOptions(args),
+  optionsLevel: (args: Args) => trimOptions(args).level,
   write(txn, args) {
     const trim = trimOptions(args);
     if (!isThere(txn, args[1]!, 'stream')) return integer(0);

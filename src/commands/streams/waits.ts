@@ -12,7 +12,7 @@ import type { NowArguments, Waits } from '../waits.js';
 import { groupAt } from './group-rows.js';
 import { ID_MAX, idArgument, type StreamId } from './id.js';
 import { type ReadOptions, readOptions } from './read-options.js';
-import { entriesBetween } from './rows.js';
+import { beforeLastEntry, entriesBetween } from './rows.js';
 
 /** A reader without COUNT takes all that there is. */
 const ALL = 2 ** 40;
@@ -65,8 +65,9 @@ export const readWaits: Waits = {
   stock(view, args, key) {
     if (view.get(key)?.kind !== 'stream') return 0;
     const { keys, after } = readOptions(args, 'xread');
-    const place = keys.findIndex((each) => each.equals(key));
-    return countAfter(view.stream(key), idArgument(after[place]!));
+    const id = after[keys.findIndex((each) => each.equals(key))]!;
+    const stream = view.stream(key);
+    return countAfter(stream, isWord(id, '+') ? beforeLastEntry(stream) : idArgument(id));
   },
   now: lastIds,
   forKeys: forKeys('xread'),
