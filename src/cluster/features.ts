@@ -40,6 +40,8 @@ export const MANAGER_LEVEL = 6;
 export const SENT_BACK_LEVEL = 6;
 /** From this level on, every slot's range is in its log, and replicas check each entry against it. */
 export const RANGE_CHECK_LEVEL = 7;
+/** From this level on, streams count a group's progress and restore released entries and producers as Redis 8.8 does. */
+export const STREAMS_8_LEVEL = 7;
 /** From this level on, a script may only call commands that the level of its log entry includes. */
 export const SCRIPT_LEVEL_CHECK_LEVEL = 7;
 /** Nodes below it know neither the log entries nor the messages of the replica consistency check. */

@@ -153,7 +153,7 @@ const restore = {
     if (payload === undefined) throw new CommandError('ERR DUMP payload version or checksum are wrong');
     const parts = partsOf(payload, rules < VALUES_LEVEL);
     txn.delete(key);
-    store(txn, key, parts, nowMs);
+    store(txn, key, parts, nowMs, rules);
     const record = expireAtMs === undefined ? undefined : txn.get(key);
     if (record !== undefined) putLive(txn, key, withExpiry(record, expireAtMs), nowMs);
     return OK;
@@ -197,7 +197,7 @@ function storeModule(txn: Txn, key: Buffer, { module, version }: ModulePart, par
   }
 }
 
-function store(txn: Txn, key: Buffer, parts: readonly Part[], nowMs: number): void {
+function store(txn: Txn, key: Buffer, parts: readonly Part[], nowMs: number, rules: number): void {
   const [first] = parts;
   if (first!.kind === 'string') {
     checkValueLength(first!.bytes.length);
@@ -205,7 +205,7 @@ function store(txn: Txn, key: Buffer, parts: readonly Part[], nowMs: number): vo
     return;
   }
   if (first!.kind === 'stream') {
-    if (!storeStream(txn, key, parts)) throw badFormat();
+    if (!storeStream(txn, key, parts, nowMs, rules)) throw badFormat();
     return;
   }
   if (first!.kind === 'module') return storeModule(txn, key, first!, parts);

@@ -4,6 +4,7 @@
  * A request's road: `gate` (known? arguments counted?), then the caller's own checks (password, table), then `refusal` (the
  * row's `validate`): Redis answers a missing password before it looks at a command's options, and so do we.
  */
+
 import { error, type Reply } from '../resp/reply.js';
 import { aclRow } from './acl/acl.js';
 import { blockingRows } from './blocking.js';
@@ -64,7 +65,9 @@ import { zaddRows } from './sorted-sets/zadd.js';
 import { streamClaimRows } from './streams/claim.js';
 import { streamDeleteRows } from './streams/delete.js';
 import { streamGroupRows } from './streams/group.js';
+import { streamIdempotenceRows } from './streams/idempotence.js';
 import { streamInfoRows } from './streams/info.js';
+import { streamNackRows } from './streams/nack.js';
 import { streamPendingRows } from './streams/pending.js';
 import { streamReadRows } from './streams/read.js';
 import { streamReadGroupRows } from './streams/read-group.js';
@@ -118,6 +121,8 @@ export const commandTable: readonly CommandRow[] = [
   ...streamPendingRows,
   ...streamClaimRows,
   ...streamDeleteRows,
+  ...streamNackRows,
+  ...streamIdempotenceRows,
   ...streamInfoRows,
   ...bloomRows,
   ...cuckooRows,

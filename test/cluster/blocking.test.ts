@@ -134,6 +134,17 @@ test('all readers of a stream hear what comes, the consumers of a group share it
   );
 });
 
+test('XREAD + waits for the first entry of an empty stream, and then returns the last one at once', async () => {
+  const read = () => connect(1).xread('BLOCK', 0, 'STREAMS', 'latest', '+');
+  const waiting = read();
+  await blocked(1, 1);
+  const writer = connect(2);
+  await writer.xadd('latest', '1-1', 'a', '1');
+  assert.deepEqual(await waiting, [['latest', [['1-1', ['a', '1']]]]]);
+  await writer.xadd('latest', '2-1', 'a', '2');
+  assert.deepEqual(await read(), [['latest', [['2-1', ['a', '2']]]]]);
+});
+
 test('Redis Cluster clients wait where the slot is led', async () => {
   const client = new Cluster([{ host: '127.0.0.1', port: cluster.port + 100 }]);
   clients.push(client);

@@ -139,6 +139,9 @@ export const SCENARIOS: Readonly<Record<string, readonly string[]>> = {
     'xdelex x delref ids 2 1 1',
     'xdelex none ids 1 1',
   ],
+  xnack: ['xnack x g silent ids 2 1 3', 'xnack x g fatal ids 1 3 force', 'xnack x none fail ids 1 1'],
+  xcfgset: ['xcfgset x idmp-maxsize 5', 'xcfgset none idmp-duration 5'],
+  xidmprecord: ['xidmprecord x p a 1', 'xidmprecord x p a 9'],
   xackdel: ['xackdel x g ids 2 1 3', 'xackdel x g acked ids 1 1', 'xackdel x none ids 1 1'],
   'json.set': [
     'json.set j $.tea.price 3',
@@ -308,6 +311,7 @@ export const SCENARIOS: Readonly<Record<string, readonly string[]>> = {
   lrem: ['lrem l 0 x', 'lrem l -1 x', 'lrem none 0 x'],
   linsert: ['linsert l before y N', 'linsert l after none N', 'linsert none before y N'],
   xadd: [
+    'xadd x idmp p a * f v',
     'xadd x * a 1',
     'xadd x maxlen 1 5-* a 1 b 2',
     'xadd x 1 a 1',
@@ -319,7 +323,13 @@ export const SCENARIOS: Readonly<Record<string, readonly string[]>> = {
   xrange: ['xrange x - +', 'xrange x (1 3 count 1', 'xrange none - +'],
   xrevrange: ['xrevrange x + - count 2'],
   xdel: ['xdel x 1 3 9', 'xdel x 1 2 3', 'xdel none 1'],
-  xtrim: ['xtrim x maxlen 1', 'xtrim x minid 3', 'xtrim x maxlen ~ 1'],
+  xtrim: [
+    'xtrim x maxlen 1',
+    'xtrim x minid 3',
+    'xtrim x maxlen ~ 1',
+    'xtrim x maxlen 0 acked',
+    'xtrim x maxlen 1 delref',
+  ],
   xsetid: ['xsetid x 9 entriesadded 20 maxdeletedid 4', 'xsetid x 1', 'xsetid none 1'],
   xread: ['xread streams x none 1 0', 'xread count 1 streams x 0', 'xread streams x $', 'xread streams a 0'],
   xreadgroup: [

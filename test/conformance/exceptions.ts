@@ -10,6 +10,8 @@ import { topRows } from '../../src/commands/filters/top.js';
 import { hashExpiryRows } from '../../src/commands/hashes/expiry.js';
 import { jsonRows } from '../../src/commands/json/json.js';
 import { streamDeleteRows } from '../../src/commands/streams/delete.js';
+import { streamIdempotenceRows } from '../../src/commands/streams/idempotence.js';
+import { streamNackRows } from '../../src/commands/streams/nack.js';
 
 const NEWER = 'came with Redis 7.2';
 /** Lines of the corpus, by how they begin. They run on both sides all the same. */
@@ -50,7 +52,9 @@ export const rowExceptions: ReadonlyMap<string, string> = new Map([
   ...['delifeq', 'delex', 'digest', 'msetex', 'increx'].map(
     (name) => [name, 'of Redis 8 or Valkey 9'] as const,
   ),
-  ...[...hashExpiryRows, ...streamDeleteRows].map(({ name }) => [name, 'of Redis 7.4 or 8'] as const),
+  ...[...hashExpiryRows, ...streamDeleteRows, ...streamNackRows, ...streamIdempotenceRows].map(
+    ({ name }) => [name, 'of Redis 7.4 or 8'] as const,
+  ),
   ...[...bloomRows, ...cuckooRows, ...countMinRows, ...topRows, ...digestRows].map(
     ({ name }) => [name, 'of Redis 8'] as const,
   ),

@@ -189,6 +189,8 @@ function showShape(reply: Reply): string {
 const MOMENT_MIN = 1e12;
 /** Names whose values tell times, of which Redis 7.0 lacks some, or what nodes Redis has. */
 const OWN = new Set(['idle', 'inactive', 'seen-time', 'active-time', 'radix-tree-keys', 'radix-tree-nodes']);
+/** Redis 7.0 miscounts these after a trim or a deletion. newer-writes.long.ts compares them with Redis 8, on the same commands. */
+const MISCOUNTED = new Set(['entries-read', 'lag']);
 
 /** Streams' reports: without what the clocks say. */
 function timeless(reply: Reply): Reply {
@@ -208,7 +210,7 @@ function timeless(reply: Reply): Reply {
 }
 
 function isOwn(name: Reply | undefined): boolean {
-  return name?.kind === 'bulk' && OWN.has(name.bytes.toString());
+  return name?.kind === 'bulk' && [OWN, MISCOUNTED].some((names) => names.has(name.bytes.toString()));
 }
 
 function doublesRead(reply: Reply): Reply {

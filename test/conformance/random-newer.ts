@@ -83,6 +83,11 @@ const MAKERS: readonly Make[] = [
   (pick) => ['digest', pick(STRINGS)],
   (pick) => [pick(['zrank', 'zrevrank']), pick(['z:0', 'z:1']), pick(FIELDS), 'withscore'],
   (pick) => ['xdelex', 'x', ...pick(KEPT), ...ids(pick)],
+  (pick) => ['xnack', 'x', 'g', pick(['silent', 'fail', 'fatal']), ...ids(pick), ...pick([[], ['force']])],
+  (pick) => ['xtrim', 'x', 'maxlen', pick(['5', '20']), ...pick(KEPT)],
+  (pick) => ['xadd', 'x', 'idmp', pick(['p', 'q']), pick(FIELDS), '*', 'f', 'v'],
+  (pick) => ['xidmprecord', 'x', 'p', pick(FIELDS), ids(pick).at(-1)!],
+  (pick) => ['xcfgset', 'x', pick(['idmp-duration', 'idmp-maxsize']), pick(['2', '100'])],
   (pick) => ['xackdel', 'x', 'g', ...pick(KEPT), ...ids(pick)],
 ];
 

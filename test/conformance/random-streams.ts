@@ -57,6 +57,11 @@ class StreamDice {
     return this.pick(this.added.slice(-RECENT));
   }
 
+  /** An id to read after. Redis 7.0 does not know `+` there. */
+  after(): string {
+    return this.id().replace('+', '-');
+  }
+
   bound(): string {
     return this.pick(['-', '+', this.id(), this.id(), `(${this.id()}`]);
   }
@@ -103,7 +108,7 @@ const deleteConsumer: Make = (dice) => {
 
 const readGroup: Make = (dice) => {
   const who = ['group', dice.group(), dice.consumer()];
-  const after = dice.isOne(3) ? dice.id() : '>';
+  const after = dice.isOne(3) ? dice.after() : '>';
   const noack = dice.isOne(6) ? ['noack'] : [];
   return [['xreadgroup', ...who, ...dice.count(), ...noack, 'streams', dice.key(), after]];
 };
@@ -158,7 +163,7 @@ const MAKERS: readonly Make[] = [
   ],
   (dice) => [['xrange', dice.key(), dice.bound(), dice.bound(), ...dice.count()]],
   (dice) => [['xrevrange', dice.key(), dice.bound(), dice.bound(), ...dice.count()]],
-  (dice) => [['xread', ...dice.count(), 'streams', dice.key(), dice.key(), dice.id(), dice.id()]],
+  (dice) => [['xread', ...dice.count(), 'streams', dice.key(), dice.key(), dice.after(), dice.after()]],
   (dice) => [['xlen', dice.key()]],
   (dice) => [['xpending', dice.key(), dice.group()]],
   (dice) => [

@@ -371,6 +371,12 @@ export const KINDS: Readonly<Record<string, Kind>> = {
       xdel K <1-$1>
       xdelex K ids N <1-$1>
       xtrim K maxlen M
+      xtrim K maxlen M delref
+      xgroup destroy K g ; xack K all <1-$1> ; xtrim K maxlen M acked
+      xnack K all fail ids N <1-$1>
+      <xadd K idmp p$ m * f v ;> xcfgset K idmp-maxsize 5
+      <xidmprecord K p m$ 1-$1 ;> ping
+      xadd K idmpauto p * <f$ v>
       xpending K all
       xpending K all - + N
       xclaim K all d 0 <1-$1>
