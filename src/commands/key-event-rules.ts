@@ -279,7 +279,7 @@ const RULES: ReadonlyMap<string, Rule> = byCommand([
   ['xdelex xackdel', onEntries('xdel')],
   ['xsetid', onKey(writing('xsetid'))],
   ['xgroup|setid', onKey(writing('xgroup-setid'), 2)],
-  ['xack xclaim xautoclaim xreadgroup pfdebug flushdb flushall', onChange(NONE)],
+  ['xack xnack xclaim xautoclaim xreadgroup xcfgset xidmprecord pfdebug flushdb flushall', onChange(NONE)],
 
   ['json.del json.forget', onChange(({ before }) => (before === undefined ? [] : ['json.del']))],
   ['json.mset', onEachKey(3, writing('json.mset'))],

@@ -123,7 +123,12 @@ export const eventStories: readonly Story[] = [
       xackdel x g ids 1 5-1 => xdel x
       xgroup create x other 0 => xgroup-create x
       xackdel x g acked ids 1 6-1 => none
-      xsetid x 6-1 => xsetid x`,
+      xnack x g fail ids 1 6-1 force => none
+      xcfgset x idmp-maxsize 5 => none
+      xidmprecord x p a 6-1 => none
+      xsetid x 6-1 => xsetid x
+      xadd x idmp p b * a b => xadd x
+      xadd x idmp p b * a b => none`,
   },
   {
     title: 'lists, sets and sorted sets',
