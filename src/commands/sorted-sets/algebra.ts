@@ -21,6 +21,7 @@ type Operation = 'inter' | 'union' | 'diff';
 
 interface Operand {
   readonly members: Fields;
+  /** False if every member scores 1. */
   readonly isSorted: boolean;
 }
 
@@ -35,6 +36,8 @@ const AGGREGATES = {
   sum: (left, right) => notNaN(left + right),
   min: (left, right) => (right < left ? right : left),
   max: (left, right) => (right > left ? right : left),
+  // Every member scores 1, so the sum counts the sets that hold it.
+  count: (left, right) => notNaN(left + right),
 } as const satisfies Readonly<Record<string, Aggregate>>;
 
 interface Options {
@@ -109,6 +112,15 @@ function optionsOf(args: Args, form: Form): Options {
   return options;
 }
 
+/** The options are validated only when the command runs, after the keys' types, so this must not throw. */
+function optionsLevel(args: Args, form: Form): number {
+  const options = args.slice(form.countAt + 1 + countOf(args, form));
+  const counts = options.some(
+    (word, at) => at > 0 && isWord(word, 'count') && isWord(options[at - 1]!, 'aggregate'),
+  );
+  return counts ? 7 : 2;
+}
+
 function weightArgument(bytes: Buffer): number {
   return scoreArgument(bytes, 'ERR weight value is not a float');
 }
@@ -132,9 +144,20 @@ function scoresOf(operand: Operand, weight: number): Scores {
 }
 
 /** Those that are there, the smallest first. */
-function weighedOf(found: readonly (Operand | undefined)[], { weights }: Options): readonly Weighed[] {
+function weighedOf(
+  found: readonly (Operand | undefined)[],
+  { weights, aggregate }: Options,
+): readonly Weighed[] {
   const weighed = found.flatMap((operand, at): Weighed[] =>
-    operand === undefined ? [] : [{ ...operand, weight: weights?.[at] ?? 1 }],
+    operand === undefined
+      ? []
+      : [
+          {
+            ...operand,
+            isSorted: operand.isSorted && aggregate !== AGGREGATES.count,
+            weight: weights?.[at] ?? 1,
+          },
+        ],
   );
   return weighed.sort((one, other) => one.members.count - other.members.count);
 }
@@ -227,6 +250,7 @@ function readRow(operation: Operation, summary: string): ReadRow {
     ...traits('sortedset', ['readonly']),
     keys: keys(countedKeys(1, ['RO', 'access'])),
     validate: (args) => void countOf(args, form),
+    optionsLevel: (args) => optionsLevel(args, form),
     read(view, args): Reply {
       const found = operands(view, args, form);
       const options = optionsOf(args, form);
@@ -250,6 +274,7 @@ function storeRow(operation: Operation, since: string, summary: string): WriteRo
     ...traits('sortedset', ['write', 'denyoom']),
     keys: keys(keyAt(1, 'OW', 'update'), countedKeys(2, ['RO', 'access'])),
     validate: (args) => void countOf(args, form),
+    optionsLevel: (args) => optionsLevel(args, form),
     write(txn, args) {
       const found = operands(txn, args, form);
       const options = optionsOf(args, form);

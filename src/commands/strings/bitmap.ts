@@ -4,10 +4,12 @@
  * A long string costs what is read or changed of it: one bit is one page. BITPOS reads further and further pieces, so that a bit that is
  * near is found without the rest. Whole strings are counted and combined in words of 32 bits.
  */
+
 import { maxOf } from '../../lists.js';
 import { integer, type Reply } from '../../resp/reply.js';
 import type { ReadContext, Text, Txn, View } from '../../slot/model/txn.js';
 import { indexArgument, integerArgument, isWord, parseInteger } from '../arguments.js';
+import { mapped } from '../collection.js';
 import { type Args, CommandError, type ReadRow, type WriteRow } from '../command.js';
 import { syntaxError } from '../errors.js';
 import { CHANGE_KEY, keyAt, keys, keysFrom, READ_KEY } from '../key-specs.js';
@@ -218,12 +220,58 @@ function findBit(text: Text, { from, to }: BitRange, bit: 0 | 1): number | undef
   return undefined;
 }
 
-type Operation = (left: number, right: number) => number;
+/** Combines two 32-bit words. */
+type Combine = (left: number, right: number) => number;
 
-const OPERATIONS: Readonly<Record<'and' | 'or' | 'xor', Operation>> = {
-  and: (left, right) => left & right,
-  or: (left, right) => left | right,
-  xor: (left, right) => left ^ right,
+interface Operation {
+  readonly level: number;
+  readonly sourcesMin: 1 | 2;
+  combine(first: Int32Array, others: Iterable<Int32Array>): void;
+}
+
+/** Folds each source into the first. */
+function folding(fold: Combine): Operation {
+  return { level: 2, sourcesMin: 1, combine: (first, others) => foldInto(first, others, fold) };
+}
+
+/** Combines the first source with the union of the others. */
+function againstUnion(finish: Combine): Operation {
+  return {
+    level: 7,
+    sourcesMin: 2,
+    combine(first, others) {
+      const union = new Int32Array(first.length);
+      foldInto(union, others, (left, right) => left | right);
+      foldInto(first, [union], finish);
+    },
+  };
+}
+
+function foldInto(result: Int32Array, sources: Iterable<Int32Array>, fold: Combine): void {
+  for (const words of sources)
+    for (let at = 0; at < result.length; at++) result[at] = fold(result[at]!, words[at]!);
+}
+
+/** Keeps the bits that are set in exactly one source. */
+function keepUnique(result: Int32Array, others: Iterable<Int32Array>): void {
+  const seen = result.slice();
+  for (const words of others) {
+    for (let at = 0; at < result.length; at++) {
+      result[at] = (result[at]! & ~words[at]!) | (words[at]! & ~seen[at]!);
+      seen[at]! |= words[at]!;
+    }
+  }
+}
+
+const OPERATIONS: Readonly<Record<string, Operation>> = {
+  and: folding((left, right) => left & right),
+  or: folding((left, right) => left | right),
+  xor: folding((left, right) => left ^ right),
+  not: { level: 2, sourcesMin: 1, combine: (first) => foldInto(first, [first], (word) => ~word) },
+  diff: againstUnion((first, union) => first & ~union),
+  diff1: againstUnion((first, union) => ~first & union),
+  andor: againstUnion((first, union) => first & union),
+  one: { level: 7, sourcesMin: 1, combine: keepUnique },
 };
 
 const bitop = {
@@ -237,16 +285,20 @@ const bitop = {
   ...traits('bitmap', ['write', 'denyoom']),
   keys: keys(keyAt(2, 'OW', 'update'), keysFrom(3, 'RO', 'access')),
   validate: (args: Args) => void operationOf(args),
+  optionsLevel: (args: Args) => operationOf(args).level,
   write: runBitop,
 } as const satisfies WriteRow;
 
-/** undefined: NOT. */
-function operationOf(args: Args): Operation | undefined {
+function operationOf(args: Args): Operation {
   const named = Object.entries(OPERATIONS).find(([name]) => isWord(args[1]!, name));
-  if (named !== undefined) return named[1];
-  if (!isWord(args[1]!, 'not')) throw syntaxError();
-  if (args.length !== 4) throw new CommandError('ERR BITOP NOT must be called with a single source key.');
-  return undefined;
+  if (named === undefined) throw syntaxError();
+  const [name, operation] = named;
+  const sources = args.length - 3;
+  if (name === 'not' && sources !== 1)
+    throw new CommandError('ERR BITOP NOT must be called with a single source key.');
+  if (sources < operation.sourcesMin)
+    throw new CommandError(`ERR BITOP ${name.toUpperCase()} must be called with at least two source keys.`);
+  return operation;
 }
 
 function runBitop(txn: Txn, args: Args): Reply {
@@ -264,16 +316,12 @@ function runBitop(txn: Txn, args: Args): Reply {
   return integer(lengthBytes);
 }
 
-function combined(texts: readonly Buffer[], lengthBytes: number, operation: Operation | undefined): Buffer {
+function combined(texts: readonly Buffer[], lengthBytes: number, operation: Operation): Buffer {
   const result = wordsOf(texts[0]!, lengthBytes);
-  if (operation === undefined) {
-    for (let at = 0; at < result.length; at++) result[at] = ~result[at]!;
-  } else {
-    for (const text of texts.slice(1)) {
-      const words = wordsOf(text, lengthBytes);
-      for (let at = 0; at < result.length; at++) result[at] = operation(result[at]!, words[at]!);
-    }
-  }
+  operation.combine(
+    result,
+    mapped(texts.slice(1), (text) => wordsOf(text, lengthBytes)),
+  );
   return Buffer.from(result.buffer, 0, lengthBytes);
 }
 
