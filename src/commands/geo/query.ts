@@ -3,6 +3,7 @@
  *
  * Redis looks at the key before it reads the options, and so does this: which mistake is told depends on it, and a center may be a member.
  */
+
 import { scoreOfSortKey } from '../../slot/model/keys.js';
 import type { Sorted } from '../../slot/model/txn.js';
 import { integerArgument, isWord } from '../arguments.js';
@@ -11,10 +12,12 @@ import { syntaxError } from '../errors.js';
 import { scoreArgument } from '../sorted-sets/score.js';
 import { placeArgument, unitArgument } from './geo.js';
 import { placeOfScore } from './geohash.js';
+import { polygonCentroid } from './polygon.js';
 import type { Place } from './sphere.js';
 
 /** In the unit given; `unitM` is its length. */
 export type Shape =
+  | { readonly kind: 'polygon'; readonly vertices: readonly Place[]; readonly unitM: 1 }
   | { readonly kind: 'circle'; readonly radius: number; readonly unitM: number }
   | { readonly kind: 'box'; readonly width: number; readonly height: number; readonly unitM: number };
 
@@ -109,6 +112,24 @@ function box(width: Buffer, height: Buffer, unit: Buffer): Shape {
   return { kind: 'box', width: across, height: up, unitM: unitArgument(unit) };
 }
 
+/** Parses the number of vertices and their coordinates. */
+function polygonVertices(args: Args, at: number): readonly Place[] {
+  const count = Number(integerArgument(args[at]!, 'ERR invalid number of vertices'));
+  if (count < 3 || at + 2 * count >= args.length)
+    throw new CommandError('ERR GEOSEARCH BYPOLYGON must have at least 3 vertices');
+  return Array.from({ length: count }, (_, i) => placeArgument(args[at + 1 + 2 * i]!, args[at + 2 + 2 * i]!));
+}
+
+/** The feature level that the options of GEOSEARCH or GEOSEARCHSTORE need. They are not validated yet. */
+export function searchLevel(args: Args, kind: Form['kind']): number {
+  if (kind !== 'search' && kind !== 'searchstore') return 2;
+  for (let at = kind === 'search' ? 2 : 3; at < args.length; at++) {
+    if (isWord(args[at]!, 'bypolygon')) return 7;
+    if (isWord(args[at]!, 'frommember')) at++;
+  }
+  return 2;
+}
+
 function flag(word: Buffer, query: Query): boolean {
   if (isWord(word, 'withdist')) query.withDistance = true;
   else if (isWord(word, 'withhash')) query.withHash = true;
@@ -146,6 +167,13 @@ function searched(args: Args, at: number, { kind }: Form, set: Sorted | undefine
   if (kind !== 'search' && kind !== 'searchstore') return 0;
   const [word, first, second, third] = args.slice(at, at + 4);
   const from = centerGiven(query);
+  if (query.shape?.kind === 'polygon') return 0;
+  if (isWord(word!, 'bypolygon') && second !== undefined && from === undefined && query.shape === undefined) {
+    const vertices = polygonVertices(args, at + 1);
+    query.shape = { kind: 'polygon', vertices, unitM: 1 };
+    query.center = polygonCentroid(vertices);
+    return 2 + 2 * vertices.length;
+  }
   if (isWord(word!, 'frommember') && first !== undefined && from !== 'place') {
     query.hasCenter = true;
     if (set !== undefined) query.center = placeOfMember(set, first);

@@ -4,6 +4,7 @@
  * The search reads the few ranges of scores that may hold what is near, and measures each member that it finds there. Without an order it
  * answers as it finds them, near the center first.
  */
+
 import { array, bulk, EMPTY_ARRAY, integer, type Reply } from '../../resp/reply.js';
 import { sortKeyOf } from '../../slot/model/keys.js';
 import type { ReadContext, Sorted, View } from '../../slot/model/txn.js';
@@ -17,7 +18,8 @@ import { storeSorted } from '../store.js';
 import { traits } from '../traits.js';
 import { distanceFor, distanceReply, placeReply } from './geo.js';
 import { placeOfScore, rangesWithin } from './geohash.js';
-import { type Form, type Query, queryOf, type Shape } from './query.js';
+import { polygonContains, polygonExtent } from './polygon.js';
+import { type Form, type Query, queryOf, type Shape, searchLevel } from './query.js';
 import { type Distance, distanceOfLatitudesM, exactDistanceM, type Place } from './sphere.js';
 
 interface Near {
@@ -42,7 +44,7 @@ function search(
 /** With ANY the search ends as soon as there are enough. */
 function membersNear(set: Sorted, { center, shape, any, count }: Query, distanceM: Distance): Near[] {
   const found: Near[] = [];
-  for (const { from, to } of rangesWithin({ center: center!, ...extent(shape!) })) {
+  for (const { from, to } of rangesWithin({ center: center!, ...extent(shape!, center!) })) {
     const ranks = { from: set.scores.below(sortKeyOf(from)), to: set.scores.below(sortKeyOf(to)) };
     for (const { key } of within(set.scores, ranks)) {
       const { member, score } = scoredOf(key);
@@ -56,7 +58,8 @@ function membersNear(set: Sorted, { center, shape, any, count }: Query, distance
 }
 
 /** How far from the center a member may be. */
-function extent(shape: Shape): { readonly upM: number; readonly acrossM: number } {
+function extent(shape: Shape, center: Place): { readonly upM: number; readonly acrossM: number } {
+  if (shape.kind === 'polygon') return polygonExtent(shape.vertices, center);
   const { unitM } = shape;
   if (shape.kind === 'circle') return { upM: shape.radius * unitM, acrossM: shape.radius * unitM };
   return { upM: (shape.height / 2) * unitM, acrossM: (shape.width / 2) * unitM };
@@ -65,6 +68,8 @@ function extent(shape: Shape): { readonly upM: number; readonly acrossM: number 
 /** undefined outside of the shape. A box is measured along the meridian, and across where the member is. */
 function distanceWithin(shape: Shape, center: Place, place: Place, distanceM: Distance): number | undefined {
   const { unitM } = shape;
+  if (shape.kind === 'polygon')
+    return polygonContains(shape.vertices, place) ? distanceM(center, place) : undefined;
   if (shape.kind === 'circle') {
     const distance = distanceM(center, place);
     return distance > shape.radius * unitM ? undefined : distance;
@@ -110,6 +115,7 @@ function readRow(name: string, since: string, arity: number, summary: string, ki
     arity,
     summary,
     ...READ,
+    optionsLevel: (args) => searchLevel(args, kind),
     read(view, args, ctx) {
       const { query, found } = search(view, args, { kind, mayStore: false }, ctx);
       return shown(found, query);
@@ -134,6 +140,7 @@ function writeRow(
     ...SHARED,
     ...traits('geo', ['write', 'denyoom']),
     ...(keySpecs && { keys: keySpecs }),
+    optionsLevel: (args) => searchLevel(args, kind),
     mayOnlyRead: (args) => keySpecs?.places(args).every(({ flags }) => flags.includes('RO')) === true,
     write(txn, args, ctx) {
       const { query, found } = search(txn, args, { kind, mayStore: true }, ctx);

@@ -1,0 +1,55 @@
+/**
+ * Polygons for GEOSEARCH BYPOLYGON, as in Valkey 9. Edges are straight lines on the map of longitudes and latitudes, and distances are measured
+ * from the centroid of the vertices. Like sphere.ts, this file uses only operations that give the same bits on every replica.
+ */
+import { maxOf } from '../../lists.js';
+import { arcsine, cosine, distanceOfLatitudesM, type Place, sine } from './sphere.js';
+
+const RADIANS_PER_DEGREE = Math.PI / 180;
+
+/** The even-odd rule: a ray from an inner point crosses the edges an odd number of times. */
+export function polygonContains(vertices: readonly Place[], { longitude, latitude }: Place): boolean {
+  let crossings = 0;
+  let previous = vertices.at(-1)!;
+  for (const vertex of vertices) {
+    if (vertex.latitude > latitude !== previous.latitude > latitude) {
+      const run = (previous.longitude - vertex.longitude) * (latitude - vertex.latitude);
+      if (longitude < run / (previous.latitude - vertex.latitude) + vertex.longitude) crossings++;
+    }
+    previous = vertex;
+  }
+  return crossings % 2 === 1;
+}
+
+/** The place in the direction of the sum of the vertices' unit vectors. */
+export function polygonCentroid(vertices: readonly Place[]): Place {
+  let [x, y, z] = [0, 0, 0];
+  for (const vertex of vertices) {
+    const longitude = vertex.longitude * RADIANS_PER_DEGREE;
+    const latitude = vertex.latitude * RADIANS_PER_DEGREE;
+    x += cosine(latitude) * sine(Math.PI / 2 - Math.abs(longitude));
+    y += cosine(latitude) * sine(longitude);
+    z += sine(latitude);
+  }
+  return { longitude: angleDegrees(y, x), latitude: angleDegrees(z, Math.sqrt(x * x + y * y)) };
+}
+
+/** How far the polygon reaches from `center` in each direction, in meters on a great circle. */
+export function polygonExtent(
+  vertices: readonly Place[],
+  center: Place,
+): { readonly upM: number; readonly acrossM: number } {
+  const reach = (axis: keyof Place): number =>
+    maxOf(vertices.map((vertex) => distanceOfLatitudesM(center[axis], vertex[axis])));
+  return { upM: reach('latitude'), acrossM: reach('longitude') };
+}
+
+/** atan2, in degrees. */
+function angleDegrees(y: number, x: number): number {
+  const length = Math.sqrt(x * x + y * y);
+  if (length === 0) return 0;
+  const [rise, run] = [Math.abs(y) / length, Math.abs(x) / length];
+  // The arcsine is precise only for small arguments.
+  const acute = rise <= run ? arcsine(rise) : Math.PI / 2 - arcsine(run);
+  return ((y < 0 ? -1 : 1) * (x < 0 ? Math.PI - acute : acute)) / RADIANS_PER_DEGREE;
+}
