@@ -171,7 +171,7 @@ async function copyLive(
     void live.stop().then((isEnding) => {
       if (isEnding) return line.say('ending: what the source has done until now still comes');
       line.end();
-      process.stderr.write('talus: stopped before all data had come: what is in the table is no copy\n');
+      process.stderr.write(`talus: stopped before all data had come; ${copy.describeLeftovers()}\n`);
       process.exit(1);
     });
   });

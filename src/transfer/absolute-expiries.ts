@@ -2,7 +2,7 @@
  * Makes expiries absolute. Servers before Redis 7 send their replicas expiries as clients wrote them: "in an hour". A command that waited in the
  * source's buffer while the copy was loading would expire its key later by that time. So the hour counts from when the source ran the command.
  */
-import type { Argv, Word } from './commands.js';
+import { type Argv, findOption, type Word } from './commands.js';
 import { nameOf } from './key-finder.js';
 
 interface Unit {
@@ -43,6 +43,7 @@ export function withAbsoluteExpiry(argv: Argv, doneAtMs: () => number): Argv {
     case 'getex':
       return withOption(argv, 2, doneAtMs);
     case 'restore':
+    case 'restore-asking':
       return restored(argv, doneAtMs);
     default:
       return argv;
@@ -54,12 +55,10 @@ function momentOf(written: Word, { scale, isRelative }: Unit, doneAtMs: () => nu
 }
 
 function withOption(argv: Argv, from: number, doneAtMs: () => number): Argv {
-  for (let at = from; at < argv.length - 1; at++) {
-    const unit = OPTIONS[String(argv[at]).toLowerCase()];
-    if (unit !== undefined)
-      return argv.with(at, 'PXAT').with(at + 1, momentOf(argv[at + 1]!, unit, doneAtMs));
-  }
-  return argv;
+  const at = findOption(argv, from, Object.keys(OPTIONS));
+  if (at < 0) return argv;
+  const unit = OPTIONS[String(argv[at]).toLowerCase()]!;
+  return argv.with(at, 'PXAT').with(at + 1, momentOf(argv[at + 1]!, unit, doneAtMs));
 }
 
 function restored(argv: Argv, doneAtMs: () => number): Argv {

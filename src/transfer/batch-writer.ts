@@ -31,12 +31,16 @@ const PAUSE_MS = 250;
 const UNAVAILABLE_MS_MAX = 600_000;
 /** RENAME's error for a missing key. */
 const NO_KEY = 'ERR no such key';
+/** XIDMPRECORD's errors for a message that was deleted, or whose ID the target's clock has not expired yet. No data is affected. */
+const NOT_RECORDED = /^ERR (?:No such message|IID already exists)/;
 const SHOWN_KEY_BYTES = 100;
 
 export class BatchWriter {
   private client: Client | undefined;
   private database: string | undefined;
   private batches = 0;
+  /** The tables in which a batch was executed, or had an unknown outcome. */
+  readonly writtenTables = new Set<string>();
 
   constructor(
     private readonly host: TargetHost,
@@ -94,7 +98,10 @@ export class BatchWriter {
       if (seen.kind === 'bulk' && seen.bytes.toString() === name) return undefined;
     }
     const head: Argv[] = isAgain ? [['MULTI']] : [['WATCH', mark], ['MULTI']];
+    const isFirst = !this.writtenTables.has(database);
+    this.writtenTables.add(database);
     const replies = await client.askAll([...head, ...commands, ['SET', mark, name], ['EXEC']]);
+    if (isFirst && isAborted(replies.at(-1)!)) this.writtenTables.delete(database);
     return this.verdict(commands, replies.slice(head.length - 1));
   }
 
@@ -120,6 +127,7 @@ export class BatchWriter {
   private judge(argv: Argv, reply: Reply): string | undefined {
     if (reply.kind !== 'error') return undefined;
     if (this.host.skipsModules && reply.text === NO_KEY) return undefined;
+    if (nameOf(argv) === 'xidmprecord' && NOT_RECORDED.test(reply.text)) return undefined;
     if (isPassing(reply.text)) return reply.text;
     throw new Refused(`the target refuses ${shownCommand(argv)}: ${reply.text}`);
   }
@@ -136,6 +144,10 @@ export class BatchWriter {
     }
     return this.client;
   }
+}
+
+function isAborted(reply: Reply): boolean {
+  return reply.kind === 'error' && reply.text.startsWith('EXECABORT');
 }
 
 /** Whether a library that was to be deleted had been deleted already. */

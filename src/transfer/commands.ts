@@ -40,3 +40,20 @@ export function sizeOf(argv: Argv): number {
 }
 
 const WORD_OVERHEAD_BYTES = 64;
+
+/** Options of SET and its relatives whose argument may be any word. */
+const COMPARISONS: ReadonlySet<string> = new Set(['ifeq', 'ifne', 'ifdeq', 'ifdne']);
+
+/**
+ * Finds the first of the `wanted` options, in lower case, from position `from` on. It skips user data that may look like an option: the operand of
+ * a comparison, and the list after FIELDS, in which a field takes `wordsPerField` words. Returns -1 if there is none.
+ */
+export function findOption(argv: Argv, from: number, wanted: readonly string[], wordsPerField = 1): number {
+  for (let at = from; at < argv.length; at++) {
+    const word = String(argv[at]).toLowerCase();
+    if (wanted.includes(word)) return at;
+    if (COMPARISONS.has(word)) at += 1;
+    else if (word === 'fields') at += 1 + wordsPerField * Number(String(argv[at + 1]));
+  }
+  return -1;
+}

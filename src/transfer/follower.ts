@@ -4,12 +4,14 @@
  * After a broken link the copy goes on where it was. If the master no longer has what followed, or its data had not arrived whole, the copy begins
  * again, and says so.
  */
+
 import { type Env, pause } from '../env.js';
 import type { RdbItem } from '../rdb/file-reader.js';
 import { MalformedValue } from '../rdb/input.js';
+import { hash14 } from '../slot/model/hash.js';
 import { withAbsoluteExpiry } from './absolute-expiries.js';
 import { type ServerAddress, shown } from './address.js';
-import type { Argv } from './commands.js';
+import { type Argv, bytesOf } from './commands.js';
 import { nameOf } from './key-finder.js';
 import type { Lag } from './lag.js';
 import { Loader, type LoaderHost } from './loader.js';
@@ -23,6 +25,8 @@ export interface FollowerHost extends LoaderHost {
   readonly lag: Lag;
   /** Whether the key may have come from this master. */
   owns(key: Buffer): boolean;
+  /** Other primaries of the same cluster are imported at the same time. */
+  readonly hasSiblings: boolean;
 }
 
 /**
@@ -35,12 +39,17 @@ const NOT_WHOLE = 'its data had not come whole';
 const RETRY_MS = 1000;
 /** The copy fails when a master that had answered is away for this long. */
 const AWAY_MS_MAX = 600_000;
+/** Each full sync makes the source fork, so the import fails after this many in a row that made no progress. */
+const FRUITLESS_SYNCS_MAX = 3;
 
 /** How many commands had been given to the target at a master's offset. */
 interface Handed {
   readonly count: number;
   readonly offset: number;
 }
+
+/** The imported data may lack keys that were moved. */
+export class ReshardingDetected extends Error {}
 
 export class Follower {
   loader: Loader;
@@ -53,6 +62,8 @@ export class Follower {
   private source: Source | undefined;
   private readonly commands: SourceCommands;
   private hasBegun = false;
+  /** Full syncs since the import last caught up with the source's commands. */
+  private fruitlessSyncs = 0;
   private againBecause = NOT_WHOLE;
   private stopsAt = Number.POSITIVE_INFINITY;
   private isOver = false;
@@ -86,6 +97,7 @@ export class Follower {
         if (!(error instanceof LinkBroken) || !this.hasBegun) throw error;
         if (this.source !== undefined) seenMs = env.monotonicMs();
         this.source?.close();
+        if (!this.isFollowing) this.limitFullSyncs(error.message);
         if (env.monotonicMs() - seenMs > AWAY_MS_MAX) throw error;
         say(`${error.message}; trying again`);
         await pause(env, RETRY_MS);
@@ -124,8 +136,8 @@ export class Follower {
     const source = await Source.open(this.address);
     const start = await source.follow(this.position);
     this.source = source;
-    if (start.isWhole) await this.beginWhole(start.offset);
     this.position = start.isWhole ? undefined : start;
+    if (start.isWhole) await this.beginWhole(start.offset);
     this.receivedOffset = start.offset;
     this.endIfDone();
     for (;;) {
@@ -133,6 +145,7 @@ export class Follower {
       if (item.kind === 'data') {
         await this.takeData(item.item, start);
       } else if (item.kind === 'command') {
+        if (item.offset >= (this.host.lag.newest ?? 0)) this.fruitlessSyncs = 0;
         await this.takeCommand(withAbsoluteExpiry(item.argv, () => this.doneAtMs(item.offset)));
         this.receivedOffset = item.offset;
         this.position = { historyId: start.historyId, offset: item.offset };
@@ -143,6 +156,8 @@ export class Follower {
 
   private async beginWhole(offset: number): Promise<void> {
     const { env, lag, say, tables, owns } = this.host;
+    this.limitFullSyncs('the source no longer has the changes that followed its snapshot');
+    this.fruitlessSyncs += 1;
     lag.begin(offset, env.monotonicMs());
     if (this.hasBegun) {
       say(`the copy of ${shown(this.address)} begins again: ${this.againBecause}`);
@@ -153,6 +168,14 @@ export class Follower {
     this.againBecause = NOT_WHOLE;
     this.loader = new Loader(this.host);
     this.commands.begin(0);
+  }
+
+  private limitFullSyncs(reason: string): void {
+    if (this.fruitlessSyncs < FRUITLESS_SYNCS_MAX) return;
+    throw new Error(
+      `giving up after ${FRUITLESS_SYNCS_MAX} full syncs without progress: ${reason}. The log of ${shown(this.address)} ` +
+        'has the cause; a common one is a client-output-buffer-limit for replicas that is too low',
+    );
   }
 
   private async takeData(item: RdbItem, start: Position): Promise<void> {
@@ -185,6 +208,11 @@ export class Follower {
     switch (effect.kind) {
       case 'flush':
         return tables.clear(owns, effect.database);
+      case 'flushSlots':
+        if (this.host.hasSiblings) throw this.reshardingError();
+        return tables.clear((key) =>
+          effect.ranges.some(([first, last]) => first <= hash14(key) && hash14(key) <= last),
+        );
       case 'restart':
         this.position = undefined;
         this.againBecause = effect.why;
@@ -192,11 +220,23 @@ export class Follower {
       case 'functions':
         return tables.changeFunctions(effect.argv);
       case 'write':
+        if (this.isMigratedKey(effect.write.argv)) throw this.reshardingError();
         if (!target.canDo(effect.write.argv)) return this.loader.leaveOut(effect.write.argv);
         await tables.enter(effect.write.database);
         if (effect.into !== undefined) await tables.enter(effect.into);
         return target.add(effect.write);
     }
+  }
+
+  private isMigratedKey(argv: Argv): boolean {
+    return nameOf(argv) === 'restore-asking' && !this.host.owns(bytesOf(argv[1]!));
+  }
+
+  /** The streams of two primaries have no common order, so the deletion of a moved key on one could overtake its creation on the other. */
+  private reshardingError(): Error {
+    return new ReshardingDetected(
+      `hash slots are being moved or flushed on ${shown(this.address)}: import the cluster after its resharding has finished`,
+    );
   }
 
   private endIfDone(): void {

@@ -12,7 +12,7 @@ import { fieldsThatExpire } from '../rdb/read-value.js';
 import { LATEST_FIELD_MS, LATEST_MS } from '../rdb/value.js';
 import { writeValue } from '../rdb/write-value.js';
 import { type Asker, ask } from './asker.js';
-import { type Argv, bytesOf, type Word } from './commands.js';
+import { type Argv, bytesOf, findOption, type Word } from './commands.js';
 import { nameOf } from './key-finder.js';
 import { numberOf, textOf } from './replies.js';
 import { scan } from './scan.js';
@@ -51,7 +51,7 @@ export interface Held {
 export function withHeldExpiry(argv: Argv): Held {
   const name = nameOf(argv);
   const ofFields = name === 'hpexpireat' || name === 'hgetex' || name === 'hsetex';
-  if (name === 'restore') return restored(argv);
+  if (name === 'restore' || name === 'restore-asking') return restored(argv);
   const at = placeOfTime(name, argv);
   return at === undefined
     ? { argv, ofFields: false }
@@ -76,24 +76,20 @@ const OPTIONS_FROM: Readonly<Record<string, number>> = { set: 3, getex: 2, hgete
 
 function placeOfTime(name: string, argv: Argv): number | undefined {
   if (name === 'pexpireat' || name === 'hpexpireat') return 2;
-  if (name === 'msetex') return placeAfter(argv, 2 + 2 * Number(String(argv[1])), 'pxat');
+  if (name === 'msetex') return placeAfterPxat(argv, 2 + 2 * Number(String(argv[1])));
   const from = OPTIONS_FROM[name];
-  return from === undefined ? undefined : placeAfter(argv, from, 'pxat');
+  return from === undefined ? undefined : placeAfterPxat(argv, from);
 }
 
-/** Finds the word behind an option. The search ends at FIELDS: names of fields may be any words. */
-function placeAfter(argv: Argv, from: number, wanted: string): number | undefined {
-  for (let at = from; at < argv.length; at++) {
-    const word = String(argv[at]).toLowerCase();
-    if (word === wanted) return at + 1;
-    if (word === 'fields') return undefined;
-  }
-  return undefined;
+/** The position of the argument of PXAT. */
+function placeAfterPxat(argv: Argv, from: number): number | undefined {
+  const at = findOption(argv, from, ['pxat'], nameOf(argv) === 'hsetex' ? 2 : 1);
+  return at < 0 ? undefined : at + 1;
 }
 
 /** Holds the key's time, and the times inside the value. */
 function restored(argv: Argv): Held {
-  const isMortal = Number(String(argv[2])) !== 0 && placeAfter(argv, 4, 'absttl') !== undefined;
+  const isMortal = Number(String(argv[2])) !== 0 && findOption(argv, 4, ['absttl']) >= 0;
   const value = withHeldFields(bytesOf(argv[3]!));
   const timed = isMortal ? argv.with(2, heldWord(argv[2]!)) : argv;
   return { argv: value === undefined ? timed : timed.with(3, value), ofFields: value !== undefined };

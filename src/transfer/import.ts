@@ -47,7 +47,7 @@ const GOES_ON =
 /** What all imports need: a way into the target. */
 export class Import {
   private constructor(
-    readonly host: Omit<FollowerHost, 'lag' | 'owns'>,
+    readonly host: Omit<FollowerHost, 'hasSiblings' | 'lag' | 'owns'>,
     private readonly options: Pick<ImportOptions, 'firstTable' | 'isLive'>,
     private readonly client: SteadyClient,
   ) {}
@@ -71,21 +71,40 @@ export class Import {
     return new Import({ ...options, env, say, target, tables }, options, client);
   }
 
-  follow({ address, owns }: Master, lag: Lag): Follower {
-    return new Follower(address, { ...this.host, owns, lag });
+  follow({ address, owns }: Master, lag: Lag, hasSiblings: boolean): Follower {
+    return new Follower(address, { ...this.host, owns, lag, hasSiblings });
   }
 
   /** Loads a file. Nothing is written before the whole file has been read once and found sound. */
   async loadFile(path: string, progress: (share: string) => void): Promise<Loader> {
     const { keys, tables } = await this.checkFile(path, progress);
-    for (const table of tables) await this.host.tables.enter(table);
     const loader = new Loader(this.host);
-    for await (const item of itemsOf(path)) {
-      await loader.take(item);
-      if (item.kind === 'valueEnd') progress(`${loader.keys} of ${keys} keys loaded`);
+    try {
+      for (const table of tables) await this.host.tables.enter(table);
+      for await (const item of itemsOf(path)) {
+        await loader.take(item);
+        if (item.kind === 'valueEnd') progress(`${loader.keys} of ${keys} keys loaded`);
+      }
+      await this.host.target.drained();
+    } catch (error) {
+      throw await this.explainFailure(error as Error);
     }
-    await this.host.target.drained();
     return loader;
+  }
+
+  /** Adds to the error what the import has left in the target. No more commands may be added. */
+  async explainFailure(error: Error): Promise<Error> {
+    await this.host.target.drained().catch(() => {});
+    return new Error(`${error.message}; ${this.describeLeftovers()}`);
+  }
+
+  /** Describes the state of the target after an import that ended before it had all data. */
+  describeLeftovers(): string {
+    const { target, mayMerge } = this.host;
+    const tables = [...target.writtenTables].sort();
+    if (tables.length === 0) return 'no keys were copied';
+    const advice = mayMerge ? 'run the import again with --merge' : 'empty it before you begin again';
+    return `a part of the data is in table ${tables.join(', ')}: ${advice}`;
   }
 
   /** Finishes the copy: writes what is left, and gives keys their real expiries. */

@@ -5,7 +5,7 @@
 import type { Env, Timer } from '../env.js';
 import { maxOf } from '../lists.js';
 import { shown } from './address.js';
-import type { Follower } from './follower.js';
+import { type Follower, ReshardingDetected } from './follower.js';
 import type { Import } from './import.js';
 import { MasterClock } from './master-clock.js';
 import type { Master } from './masters.js';
@@ -42,7 +42,7 @@ export class LiveCopy {
   ) {
     this.copies = masters.map((master) => {
       const clock = new MasterClock(master.address);
-      return { follower: into.follow(master, clock.lag), clock };
+      return { follower: into.follow(master, clock.lag, masters.length > 1), clock };
     });
   }
 
@@ -50,7 +50,9 @@ export class LiveCopy {
   async run(): Promise<readonly string[]> {
     this.timer = this.env.after(TICK_MS, () => void this.tick());
     try {
-      await this.enterTables();
+      await this.enterTables().catch(async (error: Error) => {
+        throw await this.into.explainFailure(error);
+      });
       await this.followAll();
       await this.into.finish();
       return await Promise.all(this.copies.map((copy) => ended(copy)));
@@ -80,14 +82,16 @@ export class LiveCopy {
       const all = Promise.all(this.copies.map(({ follower }) => follower.run()));
       await Promise.race([all, this.into.host.target.failed]);
     } catch (error) {
-      if (!this.progress.isFollowing) throw unfinished(error as Error, this.into.host.tables.all);
+      for (const { follower } of this.copies) follower.close();
+      if (!this.progress.isFollowing || error instanceof ReshardingDetected)
+        throw await this.into.explainFailure(error as Error);
       await this.into.finish().catch((why: Error) => {
         const left = 'marks, and expiries in the far future, are left in the table';
         throw new Error(
           `${(error as Error).message}; and the copy could not be finished (${why.message}): ${left}`,
         );
       });
-      throw error;
+      throw new Error(`${(error as Error).message}; the data and the changes up to that point were copied`);
     }
   }
 
@@ -145,10 +149,4 @@ async function ended({ follower, clock }: Copy): Promise<string> {
   const more = newest === undefined ? 0 : newest - receivedOffset;
   const since = more > KEEP_ALIVE_BYTES ? `; ${more} bytes that clients wrote there later are not` : '';
   return `${shown(address)}: everything is copied, up to its offset ${receivedOffset}${since}`;
-}
-
-function unfinished(error: Error, tables: readonly string[]): Error {
-  if (tables.length === 0) return error;
-  const left = `a part of the data is in table ${tables.join(', ')}: empty it before you begin again`;
-  return new Error(`${error.message}; ${left}`);
 }

@@ -6,13 +6,19 @@
  */
 import type { Argv } from './commands.js';
 import { nameOf } from './key-finder.js';
+import { toClientCommands } from './replica-dialect.js';
 import type { Write } from './target.js';
+
+/** Both ends are included. */
+type SlotRange = readonly [first: number, last: number];
 
 export type Effect =
   /** `into` is another table that the command writes to. */
   | { readonly kind: 'write'; readonly write: Write; readonly into?: string }
   /** Deletes all keys of a table; undefined: of all tables that are copied. */
   | { readonly kind: 'flush'; readonly database: string | undefined }
+  /** Deletes the keys of these hash slots, as a node of a cluster does when the slots have moved away. */
+  | { readonly kind: 'flushSlots'; readonly ranges: readonly SlotRange[] }
   /** Changes functions, which belong to the whole server and so to all tables. */
   | { readonly kind: 'functions'; readonly argv: Argv }
   /** The copy has to be made anew. */
@@ -57,10 +63,11 @@ export class SourceCommands {
     else if (name === 'move') yield* this.moved(argv, Number(argv[2]), ['UNLINK', argv[1]!]);
     else if (name === 'function') yield { kind: 'functions', argv };
     else if (name === 'copy') yield* this.copied(argv);
+    else if (name === 'cluster' || name === 'trimslots') yield* flushedSlots(argv);
     else if (table === undefined) return;
     else if (name === 'flushdb') yield { kind: 'flush', database: table };
-    else if (SPLIT[name] === undefined) yield write(table, argv);
-    else yield* split(table, argv, SPLIT[name]);
+    else if (SPLIT[name] !== undefined) yield* split(table, argv, SPLIT[name]);
+    else for (const command of toClientCommands(argv)) yield write(table, command);
   }
 
   private *swapped(one: number, other: number): Generator<Effect> {
@@ -86,6 +93,19 @@ export class SourceCommands {
     else if (target !== undefined)
       yield { kind: 'restart', why: `a key came into database ${to} from one that isn't copied` };
   }
+}
+
+/** TRIMSLOTS RANGES COUNT FIRST LAST ... of Redis, and CLUSTER FLUSHSLOT SLOT of Valkey. Other subcommands of CLUSTER change no keys. */
+function* flushedSlots(argv: Argv): Generator<Effect> {
+  const slotAt = (at: number): number => Number(String(argv[at]));
+  if (nameOf(argv) === 'trimslots') {
+    const ranges = Array.from(
+      { length: slotAt(2) },
+      (_, i): SlotRange => [slotAt(3 + 2 * i), slotAt(4 + 2 * i)],
+    );
+    yield { kind: 'flushSlots', ranges };
+  } else if (String(argv[1]).toLowerCase() === 'flushslot')
+    yield { kind: 'flushSlots', ranges: [[slotAt(2), slotAt(2)]] };
 }
 
 function write(database: string, argv: Argv): Effect & { kind: 'write' } {

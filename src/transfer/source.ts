@@ -17,6 +17,11 @@ export interface Position {
 const SILENCE_MS_MAX = 60_000;
 /** Says that nothing can replicate from this copy, so that no Sentinel makes it a master. */
 const NO_PORT = 0;
+/**
+ * The newest Valkey whose RDB format Talus reads. Valkey writes the format of the version that a replica announces. Without one it uses the format
+ * of 7.2, and aborts the transfer at the first hash field that expires.
+ */
+const VALKEY_VERSION = '9.1.0';
 const PASSING = /^-(?:LOADING|NOMASTERLINK|MASTERDOWN|BUSY|TRYAGAIN)/;
 
 export class Source {
@@ -94,6 +99,7 @@ export class Source {
     // Servers that don't know an option answer an error, and work all the same.
     await this.call('REPLCONF', 'listening-port', NO_PORT);
     await this.call('REPLCONF', 'capa', 'eof', 'capa', 'psync2');
+    await this.call('REPLCONF', 'version', VALKEY_VERSION);
   }
 
   private async call(...argv: Argv): Promise<string> {

@@ -1,7 +1,12 @@
 /**
  * The commands for everything of a stream except its entries: counters, groups, consumers, and the pending entries of each.
  */
-import type { StreamGroup, StreamRest } from '../rdb/value.js';
+import {
+  isReleasePlaceholder,
+  type StreamGroup,
+  type StreamProducers,
+  type StreamRest,
+} from '../rdb/value.js';
 import type { Argv } from './commands.js';
 
 const HALF = 64n;
@@ -24,12 +29,30 @@ function* groupCommands(key: Buffer, group: StreamGroup): Generator<Argv> {
   const read = entriesRead === undefined ? [] : ['ENTRIESREAD', String(entriesRead)];
   yield ['XGROUP', 'CREATE', key, name, idText(lastId), ...read];
   const deliveries = new Map(pending.map((one) => [one.id, one]));
-  for (const { name: consumer, ids } of consumers) {
-    yield ['XGROUP', 'CREATECONSUMER', key, name, consumer];
+  for (const owner of consumers) {
+    const { name: consumer, ids } = owner;
+    const holdsReleased = isReleasePlaceholder(owner);
+    if (!holdsReleased) yield ['XGROUP', 'CREATECONSUMER', key, name, consumer];
     for (const id of ids) {
       const { deliveredMs, deliveries: count } = deliveries.get(id)!;
+      if (holdsReleased && deliveredMs === 0) {
+        yield ['XNACK', key, name, 'FAIL', 'IDS', 1, idText(id), 'RETRYCOUNT', String(count), 'FORCE'];
+        continue;
+      }
       const times = ['TIME', deliveredMs, 'RETRYCOUNT', String(count)];
       yield ['XCLAIM', key, name, consumer, 0, idText(id), ...times, 'JUSTID', 'FORCE'];
     }
   }
+}
+
+/** The limits that a new stream has in Talus and, by default, in Redis. */
+const DEFAULT_PRODUCER_LIMIT = 100;
+
+export function* producerCommands(
+  key: Buffer,
+  { seconds, messagesMax, messages }: StreamProducers,
+): Generator<Argv> {
+  if (seconds !== DEFAULT_PRODUCER_LIMIT || messagesMax !== DEFAULT_PRODUCER_LIMIT)
+    yield ['XCFGSET', key, 'IDMP-DURATION', seconds, 'IDMP-MAXSIZE', messagesMax];
+  for (const { producer, name, id } of messages) yield ['XIDMPRECORD', key, producer, name, idText(id)];
 }

@@ -61,7 +61,7 @@ export class Target {
   /** Whether the target has this command and, for a RESTORE, this kind of value. */
   canDo(argv: Argv): boolean {
     if (!this.finder.knows(argv)) return false;
-    return nameOf(argv) !== 'restore' || !isForeign(bytesOf(argv[3]!));
+    return !nameOf(argv).startsWith('restore') || !isForeign(bytesOf(argv[3]!));
   }
 
   /** Resolves when there is room for more. */
@@ -93,6 +93,11 @@ export class Target {
     const marks = [...this.writers, this.wideWriter].map(({ mark }) => mark);
     for (const database of this.databases) await this.wideWriter.runAlone(database, ['UNLINK', ...marks]);
     this.close();
+  }
+
+  /** The tables that were written to, or may have been. */
+  get writtenTables(): ReadonlySet<string> {
+    return new Set([...this.writers, this.wideWriter].flatMap(({ writtenTables }) => [...writtenTables]));
   }
 
   close(): void {

@@ -20,7 +20,7 @@ import {
 } from '../rdb/value.js';
 import { writeValue } from '../rdb/write-value.js';
 import { type Argv, sizeOf, type Word } from './commands.js';
-import { idText, streamRestCommands } from './stream-rest-commands.js';
+import { idText, producerCommands, streamRestCommands } from './stream-rest-commands.js';
 
 const PIECE_BYTES = 262_144;
 const PIECE_ELEMENTS = 512;
@@ -74,6 +74,7 @@ export class ValueCommands {
       case 'stream':
         yield* this.addEntries(part.entries);
         if (part.rest !== undefined) yield* this.endStream(part.rest);
+        if (part.rest?.producers !== undefined) yield* producerCommands(key, part.rest.producers);
         return;
       case 'module':
         this.moduleValue ??= { ...part, elements: [] };

@@ -75,6 +75,7 @@ function done(commands: SourceCommands, line: string): string[] {
   const show = (effect: Effect): string => {
     if (effect.kind === 'write') return `${effect.write.database}: ${effect.write.argv.join(' ')}`;
     if (effect.kind === 'functions') return `everywhere: ${effect.argv.join(' ')}`;
+    if (effect.kind === 'flushSlots') return `flush slots ${effect.ranges.join(' ')}`;
     return effect.kind === 'flush' ? `flush ${effect.database}` : effect.why;
   };
   return [...commands.effectsOf(line.split(' ').map((word) => Buffer.from(word)))].map(show);
@@ -110,6 +111,49 @@ test('COPY names its database anywhere, by a number that the table here need not
   assert.match(done(commands, 'COPY a b REPLACE DB 2').join(), /came into database 2/);
   const all = new SourceCommands(String);
   assert.deepEqual(done(all, 'COPY a b REPLACE DB 4'), ['0: COPY a b REPLACE DB 4']);
+});
+
+test('commands that only a replica may receive become commands of a client', () => {
+  const commands = new SourceCommands(() => 't');
+  const bloom = 'BF.INSERT b CAPACITY 100 ERROR 0.01 TIGHTENING 0.5 SEED items';
+  const cases: readonly (readonly [line: string, ...effects: string[]])[] = [
+    ['xtrim x maxlen = 0 limit 100 delref', 't: XTRIM x maxlen = 0 delref'],
+    ['xtrim x limit 5 minid ~ 7', 't: XTRIM x minid ~ 7 limit 5'],
+    [
+      'xadd x nomkstream keepref minid = 3-0 limit 5 9-0 limit 1',
+      't: XADD x NOMKSTREAM minid = 3-0 9-0 limit 1',
+    ],
+    [
+      'xadd x idmp p a maxlen = 0 limit 9 5-0 f v',
+      't: XADD x 5-0 f v',
+      't: XIDMPRECORD x p a 5-0',
+      't: XTRIM x maxlen = 0',
+    ],
+    ['xadd x idmp p maxlen acked 5-0 f v', 't: XADD x 5-0 f v', 't: XIDMPRECORD x p maxlen 5-0'],
+    ['xadd x idmpauto p 5-0 f v', 't: XADD x 5-0 f v'],
+    ['xadd x idmp p a * f v'],
+    ['xadd x idmpauto p maxlen ~ 5 * f v'],
+    [`${bloom} EXPANSION 2 ITEMS a seed`, 't: BF.INSERT b CAPACITY 100 ERROR 0.01 EXPANSION 2 ITEMS a seed'],
+    [`${bloom} EXPANSION 4`, 't: BF.RESERVE b 0.01 100 EXPANSION 4'],
+    [`${bloom} NONSCALING`, 't: BF.RESERVE b 0.01 100 NONSCALING'],
+    ['BF.INSERT b VALIDATESCALETO 9 NOCREATE ITEMS a', 't: BF.INSERT b NOCREATE ITEMS a'],
+    ['TRIMSLOTS RANGES 2 0 5 9 9', 'flush slots 0,5 9,9'],
+    ['CLUSTER FLUSHSLOT 7 SYNC', 'flush slots 7,7'],
+  ];
+  for (const [line, ...effects] of cases) assert.deepEqual(done(commands, line), effects, line);
+});
+
+test('an expiry is found after a list of fields, and never in the data of a user', () => {
+  const held = (line: string): string =>
+    withHeldExpiry(withAbsoluteExpiry(line.split(' '), () => 0)).argv.join(' ');
+  const time = held('HPEXPIREAT h 5 FIELDS 1 f').split(' ')[2];
+  assert.notEqual(time, '5');
+  assert.equal(
+    held('HSETEX h FIELDS 2 pxat 1 fields 2 PXAT 5'),
+    `HSETEX h FIELDS 2 pxat 1 fields 2 PXAT ${time}`,
+  );
+  assert.equal(held('HGETEX h FIELDS 1 pxat PXAT 5'), `HGETEX h FIELDS 1 pxat PXAT ${time}`);
+  for (const line of ['SET k v IFEQ pxat GET', 'SET k v IFNE ex GET']) assert.equal(held(line), line);
 });
 
 test('times that count from now count from when the source did the command', () => {

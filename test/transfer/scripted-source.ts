@@ -13,6 +13,11 @@ export class ScriptedSource {
   private readonly sockets = new Set<Socket>();
   private replica: Socket | undefined;
   private offset = 0;
+  /** The options that replicas have sent with REPLCONF, each as one line. */
+  readonly announced: string[] = [];
+  fullSyncs = 0;
+  /** If set, the connection is closed after this many bytes of the snapshot. */
+  breaksAfterBytes: number | undefined;
 
   /** `data`: an RDB file. */
   static async start(data: Buffer): Promise<ScriptedSource> {
@@ -54,10 +59,13 @@ export class ScriptedSource {
   private answer(socket: Socket, argv: readonly Buffer[]): void {
     const name = String(argv[0]).toLowerCase();
     if (name === 'replconf' && String(argv[1]).toLowerCase() === 'ack') return;
+    if (name === 'replconf') this.announced.push(argv.slice(1).join(' '));
     if (name === 'psync') {
+      this.fullSyncs += 1;
       this.replica = socket;
       socket.write(`+FULLRESYNC ${HISTORY} ${this.offset}\r\n$${this.data.length}\r\n`);
-      socket.write(this.data);
+      if (this.breaksAfterBytes === undefined) socket.write(this.data);
+      else socket.end(this.data.subarray(0, this.breaksAfterBytes));
     } else if (name === 'info') {
       const text = `master_repl_offset:${this.offset}\r\n`;
       socket.write(`$${text.length}\r\n${text}\r\n`);

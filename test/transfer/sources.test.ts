@@ -228,6 +228,45 @@ test('no table is written to where another one of the same copy is in use', asyn
   const args = [`redis://127.0.0.1:${source.port}`, '--to', `127.0.0.1:${talus.port}`, '--all-databases'];
   const { code, stderr } = await runTalus('import', ...args).end;
   assert.equal(code, 1);
-  assert.match(stderr, /table 13 has 1 keys already/);
+  assert.match(stderr, /table 13 has 1 keys already.*; no keys were copied/);
   assert.deepEqual(await answers(12, ['GET', 'a']), [undefined]);
+});
+
+test('a source that aborts every full sync is given up on, and the error says what the table holds', async (context) => {
+  const value = Buffer.concat([...writeValue({ kind: 'string', bytes: Buffer.from('v') })]);
+  const data = await dataOf(['first', value], ['second', value]);
+  const cases = [
+    { table: 14, bytes: 10, more: [], left: /; no keys were copied/ },
+    {
+      table: 15,
+      bytes: data.length - 12,
+      more: ['--merge'],
+      left: /; a part of the data is in table 15: run the import again/,
+    },
+  ];
+  await Promise.all(
+    cases.map(async ({ table, bytes, more, left }) => {
+      const source = await ScriptedSource.start(data);
+      context.after(() => source.stop());
+      source.breaksAfterBytes = bytes;
+      const args = [
+        `redis://127.0.0.1:${source.port}`,
+        '--to',
+        `127.0.0.1:${talus.port}`,
+        '--table',
+        String(table),
+      ];
+      const { code, stderr } = await runTalus('import', ...args, ...more).end;
+      assert.equal(code, 1);
+      assert.match(stderr, /giving up after 3 full syncs without progress/);
+      assert.match(stderr, left);
+      assert.equal(source.fullSyncs, 3);
+      // Without a version, Valkey refuses to send hash fields that expire.
+      assert.ok(source.announced.includes('version 9.1.0'), source.announced.join());
+    }),
+  );
+  assert.deepEqual(
+    [await answers(14, ['GET', 'first']), await answers(15, ['GET', 'first'])],
+    [[undefined], ['v']],
+  );
 });
