@@ -80,7 +80,9 @@ const DIFFERENCES = `## What differs from Redis
 - **SORT**: \`ALPHA\` compares bytes. On the cluster port the patterns of \`BY\` and \`GET\` need the sorted key's hash tag before their star
   (\`{user}:*->name\`).
 - **PFCOUNT** doesn't store its count in the value. Otherwise HyperLogLogs have Redis' bytes.
-- **Streams**: trimming with \`~\` removes whole hundreds of entries.
+- **Streams**: trimming with \`~\` removes whole hundreds of entries. \`XREADGROUP\` has no \`CLAIM\`: use \`XAUTOCLAIM\`. \`XINFO STREAM\` shows
+  \`nacked-count\` and the limits and counts of idempotent messages only for a stream that uses them, and no \`iids-added\` or \`iids-duplicates\`.
+  \`DUMP\` and exports omit idempotent IDs, and give entries released by \`XNACK\` to a consumer without a name.
 - **Nothing is evicted.** \`UNLINK\` is \`DEL\`, \`TOUCH\` only counts, and \`CLIENT NO-EVICT\` and \`NO-TOUCH\` have no effect.
 - **OBJECT ENCODING** and **MEMORY USAGE** answer about what Redis would with its defaults. \`IDLETIME\` is 0 and \`REFCOUNT\` 1.
 - **DUMP** gives what Redis reads from version 5 on; for a stream from 7.0 on, for a hash with expiring fields from 7.4 on. **RESTORE**
@@ -90,7 +92,8 @@ const DIFFERENCES = `## What differs from Redis
 ### Newer commands and modules
 
 - **From Redis 8 and Valkey 9** come \`SET ... IFEQ|IFNE|IFDEQ|IFDNE\`, \`DELIFEQ\`, \`DELEX\`, \`DIGEST\`, \`MSETEX\`, \`INCREX\`, \`XDELEX\`, \`XACKDEL\`,
-  \`HOTKEYS\`, \`CLUSTER SLOT-STATS\`, \`HGETEX\`, \`HSETEX\` and \`HGETDEL\`. The bounds of \`INCREX\` must be finite.
+  \`XNACK\`, \`XADD ... IDMP|IDMPAUTO\`, \`XCFGSET\`, trimming with \`KEEPREF|DELREF|ACKED\`, \`BITOP DIFF|DIFF1|ANDOR|ONE\`, \`AGGREGATE COUNT\`,
+  \`GEOSEARCH ... BYPOLYGON\`, \`HOTKEYS\`, \`CLUSTER SLOT-STATS\`, \`HGETEX\`, \`HSETEX\` and \`HGETDEL\`. The bounds of \`INCREX\` must be finite.
 - **Search** (\`FT.*\`) and **time series** (\`TS.*\`) are missing. So redis-om saves, fetches, updates and deletes objects, but its \`search\`,
   \`find\` and index migrations get \`unknown command\`.
 - **Version and modules**: Talus reports Redis 7.4.1. \`MODULE LIST\`, \`HELLO\` and \`INFO modules\` list \`ReJSON\` and \`bf\`, whose commands are
