@@ -123,12 +123,21 @@ export const eventStories: readonly Story[] = [
       xackdel x g ids 1 5-1 => xdel x
       xgroup create x other 0 => xgroup-create x
       xackdel x g acked ids 1 6-1 => none
-      xnack x g fail ids 1 6-1 force => none
-      xcfgset x idmp-maxsize 5 => none
-      xidmprecord x p a 6-1 => none
-      xsetid x 6-1 => xsetid x
-      xadd x idmp p b * a b => xadd x
-      xadd x idmp p b * a b => none`,
+      xsetid x 6-1 => xsetid x`,
+  },
+  {
+    title: 'producers and released entries of streams',
+    lines: `
+      xadd y idmp p m * a b => new y, xadd y
+      xadd y idmp p m * a b => none
+      xcfgset y idmp-maxsize 5 => none
+      xadd x 1-1 a b => new x, xadd x
+      xidmprecord x p m 1-1 => none
+      xgroup create x g 0 => xgroup-create x
+      xreadgroup group g c streams x > => xgroup-createconsumer x
+      xnack x g fail ids 1 1-1 => none
+      xadd x acked maxlen 0 2-1 a b => xadd x
+      xadd x delref maxlen 0 3-1 a b => xadd x, xtrim x`,
   },
   {
     title: 'lists, sets and sorted sets',

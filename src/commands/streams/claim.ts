@@ -20,6 +20,7 @@ import {
   groupAt,
   groupRow,
   hasIdled,
+  type Pending,
   PendingEdits,
   pendingRange,
   tellIfNew,
@@ -79,7 +80,11 @@ class Claim {
   /** A delivery may lie in the future after slot time was set back. */
   private hasIdled(pending: Pending, minIdleMs: number): boolean {
     const { nowMs, rules } = this;
-    return hasIdled(pending, minIdleMs, rules >= CLUSTER_CLOCK_LEVEL ? Math.max(nowMs, pending.deliveredMs) : nowMs);
+    return hasIdled(
+      pending,
+      minIdleMs,
+      rules >= CLUSTER_CLOCK_LEVEL ? Math.max(nowMs, pending.deliveredMs) : nowMs,
+    );
   }
 
   private takeOne(id: StreamId, entry: Buffer | undefined, terms: Terms): Reply | 'gone' | undefined {
