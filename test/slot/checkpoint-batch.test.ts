@@ -146,3 +146,27 @@ function watch(home: Home): number[] {
   };
   return sizes;
 }
+
+test('an interrupted checkpoint leaves no page of a sketch that a replay would read too early', async () => {
+  const items = Array.from({ length: 40 }, (_, at) => `item${at}`);
+  for (let cutAfter = 1; cutAfter <= 2; cutAfter++) {
+    const home = new Home(seededRandom(cutAfter), LIMITS, machine);
+    await home.open(SETTINGS);
+    await append(home, 'set k v');
+    await home.bag.until(home.checkpointer.round());
+    await append(home, 'cms.initbydim sketch 100000 4');
+    await append(home, `cms.incrby sketch ${items.map((item) => `${item} 1`).join(' ')}`);
+    const batches = watch(home);
+    void home.checkpointer.round();
+    for (let draws = 0; batches.length < cutAfter && draws < 1000; draws++) await home.bag.draw();
+    // The replay writes a checkpoint between the two entries, and evicts the sketch.
+    const increments = home.log.pop()!;
+    await home.restart(true, SETTINGS);
+    await home.bag.until(home.checkpointer.round());
+    home.state.evict(0);
+    home.log.push(increments);
+    if (home.appliedIndex < home.log.length) await home.applyNext();
+    const counts = await home.read(`cms.query sketch ${items.join(' ')}`);
+    assert.equal(counts, `[${items.map(() => ':1').join(', ')}]`);
+  }
+});

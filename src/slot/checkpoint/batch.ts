@@ -22,9 +22,10 @@ import { pageKey, reclaimKey } from '../model/page-keys.js';
 import { type CachedRecord, dueOf, placeOfRecord } from '../state/cached-record.js';
 import type { FrozenPages, PageOfGeneration } from '../state/page-pool.js';
 import { encodeMeta, encodeRecord, type StateMeta } from '../state/record.js';
+import { isSparse } from '../state/sparse-pages.js';
 import type { FrozenState } from '../state/state.js';
 import { encodePage } from '../tree/page.js';
-import type { TreePage } from '../tree/tree.js';
+import type { PageNumber, TreePage } from '../tree/tree.js';
 
 /** A slot's state between two entries, to be written. */
 export interface FrozenReplica {
@@ -103,7 +104,7 @@ function* newPageBatches(stateId: number, { shelves }: FrozenPages, bytesMax: nu
   let batchBytes = 0;
   for (const { generation, pages: cachedPages, newFrom } of shelves.values()) {
     for (const [page, { content, bytes }] of cachedPages) {
-      if (page < newFrom || content === undefined) continue;
+      if (!isUnreachable(page, newFrom) || content === undefined) continue;
       pages.push({ generation, page, content });
       batchBytes += bytes;
       if (batchBytes < bytesMax) continue;
@@ -113,6 +114,14 @@ function* newPageBatches(stateId: number, { shelves }: FrozenPages, bytesMax: nu
     }
   }
   if (pages.length > 0) yield new NewPages(stateId, pages);
+}
+
+/**
+ * Whether no older state can read the page. That is never so for a sparse page: it is found by its number, and a replay that has not written
+ * it yet would read it in place of zeros.
+ */
+function isUnreachable(page: PageNumber, newFrom: PageNumber): boolean {
+  return page >= newFrom && !isSparse(page);
 }
 
 interface NewPage extends PageOfGeneration {
@@ -144,7 +153,8 @@ export function* pageWrites(
     for (const [page, { content }] of cachedPages) {
       const key = pageKey(stateId, generation, page);
       if (content === undefined) yield { kind: 'delete', key };
-      else if (!ahead || page < newFrom) yield { kind: 'put', key, value: encodePage(content) };
+      else if (!ahead || !isUnreachable(page, newFrom))
+        yield { kind: 'put', key, value: encodePage(content) };
     }
   }
   for (const generation of retired) yield { kind: 'put', key: reclaimKey(stateId, generation), value: EMPTY };
