@@ -23,6 +23,7 @@ type Step = Action & Quote;
 export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   "PM can't write to etcd": 'pm/etcd-trouble.long.ts',
   'A disk is full': 'cluster/full-disk.long.ts',
+  'A disk was rolled back': 'cluster/identity.long.ts',
   'A node was away for long': 'cluster/snapshot.test.ts',
   'An async table had a failover': 'cluster/async-failover.test.ts',
   'A node runs out of memory': 'cluster/memory.long.ts',
@@ -348,6 +349,7 @@ const MAINTENANCE = [
     quote('npx talus binlog verify', { prints: /whole/ }),
     quote('npx talus binlog dump'),
   ),
+  ...section('Replicas have diverged', type('npx talus verify', { prints: /all replicas are equal/ })),
   ...section(
     'A data folder is refused',
     type(JOIN, { fails: true, prints: /in use by process/ }, 3),
@@ -374,6 +376,21 @@ const MAINTENANCE = [
     awaitHealthy(),
   ),
 ];
+
+/** Moves a machine from 10.0.0.n to 10.0.0.1n. */
+const changeAddress = (machine: number): Action =>
+  type(`ip address flush dev eth0; ip address add 10.0.0.1${machine}/24 dev eth0`, {}, machine);
+
+const NEW_ADDRESSES = section(
+  'Change addresses or ports',
+  [1, 2, 3].flatMap((machine) => [stop(`node-${machine}`), changeAddress(machine)]),
+  // The first node serves no client until a second one has found it.
+  act((site) => site.start('node-1', 1, withoutNpx(INIT))),
+  [2, 3].map((machine) => startNode(machine, 'npx talus join 10.0.0.11:9300 <ticket>')),
+  awaitHealthy(),
+  type('npx talus node list', { prints: /10\.0\.0\.13/ }),
+  readGreeting(3),
+);
 
 const LOSSES = [
   ...section(
@@ -488,6 +505,7 @@ export const SCENARIOS: Readonly<Record<string, readonly Step[]>> = {
   ],
   'growing and shrinking': [...THREE_MACHINES, ...RESIZING],
   maintenance: [...THREE_MACHINES, ...MAINTENANCE],
+  'new addresses': [...THREE_MACHINES, ...NEW_ADDRESSES],
   'lost machines': [...THREE_MACHINES, ...LOSSES],
   'configuration files and a PM process': OWN_FILES,
 };
