@@ -148,6 +148,12 @@ test('a snapshot holds the rows of its own index although checkpoints change the
       value,
     ]);
   const expected = await rowsOf(leader, stateId);
+  const until = async (what: string, holds: () => boolean): Promise<void> => {
+    for (let waitedMs = 0; !holds(); waitedMs += 10) {
+      assert.ok(waitedMs < 10_000, `timed out waiting for ${what}`);
+      await group.clock.pass(10);
+    }
+  };
   let isHeldBack = true;
   // The sender has opened its view when it sends `begin`, and reads no row before the answer.
   const held: (() => void)[] = [];
@@ -157,7 +163,7 @@ test('a snapshot holds the rows of its own index although checkpoints change the
     return true;
   };
   group.heal();
-  while (held.length === 0) await group.clock.pass(10);
+  await until('the transfer to begin', () => held.length > 0);
   await write(group, leader, 18, 24);
   group.ask(leader, 'write', 'set k1 changed');
   group.ask(leader, 'write', 'del k2');
@@ -166,7 +172,7 @@ test('a snapshot holds the rows of its own index although checkpoints change the
   assert.ok(leader.slot.stored!.meta.appliedIndex > meta.appliedIndex);
   isHeldBack = false;
   for (const deliver of held) deliver();
-  while (installs(late) === 0) await group.clock.pass(10);
+  await until('the installation', () => installs(late) > 0);
   assert.deepEqual(await rowsOf(late, late.slot.stored!.stateId), expected);
   await group.clock.pass(1000);
   assertSame(group);

@@ -44,7 +44,7 @@ const TAG = {
   previousLogNumber: 9,
 } as const;
 
-const READ_BYTES = 32 * LOG_BLOCK_BYTES;
+const READ_BYTES = 256 * LOG_BLOCK_BYTES;
 const SEQUENCE_BYTES = 8;
 const TEMPORARY_FILE = 'MANIFEST.tmp';
 
