@@ -119,7 +119,7 @@ export class Follower {
     }
     if (this.reportConflict(message.previousIndex, message.previousTerm)) return;
     if (message.previousIndex < log.commitIndex) {
-      if (message.entries.some(({ index, term }) => this.reportConflict(index, term))) return;
+      if (message.entries.some(({ index, term, data }) => this.reportConflict(index, term, data))) return;
       // All up to commit is known to match: a late message, or a leader that is still finding out.
       this.accept(message.from, log.commitIndex);
       return;
@@ -137,8 +137,12 @@ export class Follower {
   }
 
   /** Returns true, and reports it in the next Ready, if the leader's entry proves that the leader lacks committed entries. */
-  private reportConflict(index: Index, term: Term): boolean {
-    const isConflict = this.state.log.contradictsCommitted(index, term);
+  private reportConflict(index: Index, term: Term, data?: Buffer): boolean {
+    const { log } = this.state;
+    // A member that forgot its vote can elect a second leader in one term, and then only the data differs.
+    const own = data !== undefined && index <= log.commitIndex ? log.entry(index) : undefined;
+    const isConflict =
+      log.contradictsCommitted(index, term) || (own !== undefined && !own.data.equals(data!));
     if (isConflict) this.state.outbox.conflictIndex = index;
     return isConflict;
   }

@@ -312,12 +312,16 @@ test('a rollback that nobody could detect in time is reported, and the lost writ
   const precious = async () => (await machines.call(1, ['SET', 'precious', '42']))?.kind === 'ok';
   assert.ok(await waitUntil(precious, WAIT_MS, 500));
   await machines.untilSeenBeyond(snapshot, 1);
-  // The commit index reaches the disk with the next entry.
-  assert.ok(await waitUntil(precious, WAIT_MS, 500));
+  // The commit index reaches the disk with later entries.
+  for (let count = 0; count < 20; count++) assert.ok(await waitUntil(precious, WAIT_MS, 500));
   await machines.kill(NODES);
   await machines.restore(3, snapshot);
   for (const node of [2, 3]) machines.start(node, NODES);
   const isLost = async () => (await machines.call(2, ['SET', 'precious', 'other', 'NX']))?.kind === 'ok';
+  assert.ok(await waitUntil(isLost, WAIT_MS, 500));
+  // The first election may reuse a term of node 1. After another one, the logs differ in their terms.
+  await machines.kill([2, 3]);
+  for (const node of [2, 3]) machines.start(node, NODES);
   assert.ok(await waitUntil(isLost, WAIT_MS, 500));
   const reports = ({ risks = [] }: AdminCluster): boolean =>
     risks.some(({ kind, text }) => kind === 'lost-writes' && /^table default: .* node-1 /.test(text)) &&

@@ -18,7 +18,6 @@ import { Namespaces, whyNoNamespaces } from './namespaces.js';
 import { run } from './processes.js';
 import { TALUS } from './talus-cluster.js';
 
-const INSIDE = 'inside-namespaces';
 const WAIT_MS = 180_000;
 
 class Site {
@@ -195,15 +194,21 @@ async function deadDnsServer(t: TestContext): Promise<void> {
   await site.untilServing(names, ...flags);
 }
 
-if (process.argv[2] === INSIDE) {
-  test('a laptop keeps its admin commands on another network, and without one', laptop);
-  test('a renumbered cluster comes back when each machine is told one new address', renumbering);
-  test('nodes that know each other by name start and reconnect although DNS servers are dead', deadDnsServer);
-} else {
-  test('machines whose network changes', { skip: whyNoNamespaces(false) ?? false }, () => {
-    const args = ['--net', '--mount', process.execPath, fileURLToPath(import.meta.url), INSIDE];
+const SCENARIOS = [
+  ['a laptop keeps its admin commands on another network, and without one', laptop],
+  ['a renumbered cluster comes back when each machine is told one new address', renumbering],
+  ['nodes that know each other by name start and reconnect although DNS servers are dead', deadDnsServer],
+] as const;
+
+const inside = process.argv[2];
+for (const [title, scenario] of SCENARIOS) {
+  if (inside === scenario.name) test(title, scenario);
+  if (inside !== undefined) continue;
+  test(title, { skip: whyNoNamespaces(false) ?? false }, () => {
+    const args = ['--net', '--mount', process.execPath, fileURLToPath(import.meta.url), scenario.name];
     const env = { ...process.env, NODE_TEST_CONTEXT: undefined };
     const { status, stdout, stderr } = spawnSync('unshare', args, { encoding: 'utf8', env });
     assert.equal(status, 0, stdout + stderr);
+    assert.match(stdout, /pass 1/);
   });
 }

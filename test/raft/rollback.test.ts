@@ -101,6 +101,7 @@ test('a leader that contradicts committed entries is reported, and gets no ackno
   const mark = { index: 3, term: 3, configuration: plain([1, 2, 3]) };
   for (const [message, index] of [
     [append([entry(3, 3)], [2, 2], 3, 3), 3],
+    [append([entry(3, 2, 'of a second leader')], [2, 2], 3, 2), 3],
     [append([], [2, 3], 2, 3), 2],
     [append([], [3, 3], 3, 3), 3],
     [append([], [9, 1], 9, 3), 9],
