@@ -12,6 +12,8 @@ export interface Amounts {
 
 /** The first byte of a heartbeat (src/rpc/heartbeat-codec.ts). To call its decoder here would count as steps of the node. */
 const HEARTBEAT = 0;
+/** The first byte of the messages that compare clocks (src/rpc/clock-codec.ts). Like heartbeats, they don't depend on slots. */
+const CLOCK = 0x50;
 
 const nothing = (): Amounts => ({ messages: 0, bytes: 0, savedBytes: 0 });
 
@@ -31,7 +33,7 @@ export class Traffic {
   }
 
   sent(from: NodeId, _to: NodeId, lane: Lane, message: Buffer): void {
-    if (lane === 'control' && message[0] === HEARTBEAT) this.heartbeats++;
+    if (lane === 'control' && (message[0] === HEARTBEAT || message[0] === CLOCK)) this.heartbeats++;
     add(this.of(from), message.length);
   }
 
