@@ -13,7 +13,13 @@ import { createCodec } from '../rpc/codec.js';
 import type { Lane, NodeId, PeerTransport } from '../rpc/transport.js';
 import { stateMachine } from '../scripting/machine.js';
 import { Checkpointer } from '../slot/checkpoint/checkpoint.js';
-import { appliedIn, finishInstalls, lastMarkedState, type StoredState } from '../slot/checkpoint/states.js';
+import {
+  appliedIn,
+  finishInstalls,
+  lastMarkedState,
+  type StoredState,
+  type StoredStates,
+} from '../slot/checkpoint/states.js';
 import type { Interval } from '../slot/model/position.js';
 import { Pump } from '../slot/pump.js';
 import { SharedPool } from '../slot/state/shared-pool.js';
@@ -154,21 +160,8 @@ export class Node implements SessionHost {
       onGone: (peer) => this.peerDown(peer),
       onBack: (peer) => this.peerUp(peer),
     });
-    this.leaders = new Leaders(env, {
-      membersOf: (groupId) => this.members(groupId),
-      // This node's own replica is asked like the others: in a group of one it is the only one that knows.
-      ask: (nodeId, groupId, answer) => {
-        if (nodeId === this.nodeId) answer(this.replicas.leadership(groupId));
-        else this.forwarder.ask(nodeId, groupId, answer);
-      },
-    });
-    this.manager = new ManagerReplica({
-      ...{ env, replicas, leaders: this.leaders },
-      nodeId: () => this.nodeId,
-      topology: () => this.topologyView,
-      sessionAddress: () => this.placement?.sessionAddress,
-      announcedManager: (nodeId) => world.announcedManager?.(nodeId, this.topologyView.node(nodeId)?.boot),
-    });
+    this.leaders = this.createLeaders(world);
+    this.manager = this.createManagerReplica(world);
     this.reporter = new Reporter(env, settings.reportIntervalMs, {
       ...{ replicas, engine, health: () => this.health },
       facts: () => ({ nodeId: this.nodeId, epoch: this.topologyView.epoch, pid }),
@@ -198,6 +191,29 @@ export class Node implements SessionHost {
     this.router = new Router(env, this, replicas, forwarder, leaders, settings.router, tracer);
   }
 
+  private createLeaders({ env }: NodeWorld): Leaders {
+    return new Leaders(env, {
+      membersOf: (groupId) => this.members(groupId),
+      // This node's own replica is asked like the others: in a group of one it is the only one that knows.
+      ask: (nodeId, groupId, answer) => {
+        if (nodeId === this.nodeId) answer(this.replicas.leadership(groupId));
+        else this.forwarder.ask(nodeId, groupId, answer);
+      },
+    });
+  }
+
+  private createManagerReplica(world: NodeWorld): ManagerReplica {
+    return new ManagerReplica({
+      env: world.env,
+      replicas: this.replicas,
+      leaders: this.leaders,
+      nodeId: () => this.nodeId,
+      topology: () => this.topologyView,
+      sessionAddress: () => this.placement?.sessionAddress,
+      announcedManager: (nodeId) => world.announcedManager?.(nodeId, this.topologyView.node(nodeId)?.boot),
+    });
+  }
+
   /** Opens the node's data and starts all parts. Rejects with a message for the operator. */
   static async open(
     world: NodeWorld,
@@ -212,7 +228,7 @@ export class Node implements SessionHost {
     const checkpointer = new Checkpointer(env, engine, settings.checkpoint, states.lastStateId, world.fatal);
     const onPinned = (): void => void checkpointer.round();
     const recovery = await openNodeBinlog(world, { ...settings.binlog, onPinned }, appliedIn(states));
-    const { binlog, damage } = recovery;
+    const { binlog } = recovery;
     checkpointer.skipStateIds(lastMarkedState(recovery.replicas.values()));
     const pump = new Pump<Reply>(env, binlog, settings.tickMs, world.fatal, () => node.outbox?.flush());
     const shared = { env, engine, checkpointer, fatal: world.fatal };
@@ -262,10 +278,7 @@ export class Node implements SessionHost {
       makeView(() => node),
       pid,
     );
-    if (recovery.replicasMayBeMissing) replicas.unidentified.suspect(damage[0]!);
-    const stored = await finishInstalls(engine, states, recovery.replicas.values());
-    const stopSampling = sampleSpaceDuringStart({ env, binlog });
-    await node.start(recovery.replicas, stored).finally(stopSampling);
+    await node.recover(recovery, states);
     return node;
   }
 
@@ -344,6 +357,14 @@ export class Node implements SessionHost {
     await this.binlog.close();
     await this.engine.close();
     await this.topologyFile.close();
+  }
+
+  /** Finishes what a crash has interrupted, and starts all parts. */
+  private async recover(recovery: OpenedBinlog, states: StoredStates): Promise<void> {
+    if (recovery.replicasMayBeMissing) this.replicas.unidentified.suspect(recovery.damage[0]!);
+    const stored = await finishInstalls(this.engine, states, recovery.replicas.values());
+    const stopSampling = sampleSpaceDuringStart({ env: this.world.env, binlog: this.binlog });
+    await this.start(recovery.replicas, stored).finally(stopSampling);
   }
 
   private async start(

@@ -62,6 +62,16 @@ export function nodeMetrics(node: Node, figures: ProcessFigures): Registry {
   metric('disk_low', '1 while the disk has little room', () => (node.replicas.diskLow ? 1 : 0));
   metric('clients', 'Client connections', () => figures.connections());
   metric('requests_total', 'Requests since the start', () => figures.counters().requests);
+  snapshotMetrics(metric, node);
+  cutMetrics(metric, node);
+  verifyMetrics(metric, node);
+  commandMetrics(registry, () => node.view.commandStats);
+  metric('topology_epoch', 'Epoch of the topology in use', () => node.topology().epoch);
+  metric('placement_up', '1 while the placement manager is reachable', () => (node.placementUp ? 1 : 0));
+  return registry;
+}
+
+function snapshotMetrics(metric: AddMetric, node: Node): void {
   const snapshots = (): Node['snapshots']['figures'] => node.snapshots.figures;
   metric('snapshots_active', 'Snapshots under way or waiting, both ways', () => node.snapshots.active);
   metric('snapshots_sent_total', 'Snapshots that a peer installed', () => snapshots().sent);
@@ -69,12 +79,6 @@ export function nodeMetrics(node: Node, figures: ProcessFigures): Registry {
   metric('snapshots_failed_total', 'Snapshots that failed, both ways', () => snapshots().failed);
   metric('snapshot_sent_bytes_total', 'Bytes of snapshots sent', () => snapshots().sentBytes);
   metric('snapshot_received_bytes_total', 'Bytes of snapshots received', () => snapshots().receivedBytes);
-  cutMetrics(metric, node);
-  verifyMetrics(metric, node);
-  commandMetrics(registry, () => node.view.commandStats);
-  metric('topology_epoch', 'Epoch of the topology in use', () => node.topology().epoch);
-  metric('placement_up', '1 while the placement manager is reachable', () => (node.placementUp ? 1 : 0));
-  return registry;
 }
 
 /** Counts only elections that replace a lost leader: a new group's first election and a planned handover need no attention. */
