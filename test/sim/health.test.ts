@@ -99,7 +99,8 @@ test('a move is stalled while its snapshot fails, but not while the snapshot is 
   context.after(() => cluster.stop());
   assert.ok(await cluster.write(1, 'x'.repeat(30_000)));
   cluster.isLost = (_to, lane) => lane === 'snapshot';
-  const move = cluster.manager.operations.move('default', 0, 'id:1', 'id:3');
+  const [from] = cluster.manager.state().tables[0]!.groups[0]!.birthNodeIds;
+  const move = cluster.manager.operations.move('default', 0, `id:${from}`, `id:${(from! % 3) + 1}`);
   await cluster.world.scheduler.settle(move, 10_000_000, 'the move');
   await run(cluster, 70);
   assert.match(

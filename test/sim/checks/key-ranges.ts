@@ -4,6 +4,7 @@
  * The ranges are tracked here independently of the nodes: they start as the table was created, and change with the splits and merges in the logs.
  */
 import type { Topology } from '../../../src/cluster/topology.js';
+import { findRow } from '../../../src/commands/table.js';
 import { stateMachine } from '../../../src/scripting/machine.js';
 import type { CommandEntry } from '../../../src/slot/model/entry.js';
 import { type Group, keysOf } from '../../../src/slot/model/group.js';
@@ -39,10 +40,10 @@ export class KeyRanges {
 
   /** Called when a replica runs a read. A follower may lag behind a split, so reads are checked against the range that it has applied. */
   read(groupId: number, range: Interval, group: Group): void {
-    const keys = keysOf(group, stateMachine);
     // A waiting BLMOVE reads only its source.
-    const isMove = group.kind === 'lone' && group.commands[0]![0]!.toString() === 'BLMOVE';
-    this.check(groupId, range, isMove ? keys.slice(0, 1) : keys, 'read');
+    const argv = group.kind === 'lone' ? group.commands[0] : undefined;
+    const awaited = argv && findRow(argv)?.waits?.keys?.(argv);
+    this.check(groupId, range, awaited ?? keysOf(group, stateMachine), 'read');
   }
 
   private check(groupId: number, range: Interval | undefined, keys: readonly Buffer[], did: string): void {
