@@ -46,7 +46,7 @@ function memberWork(
 ): Pick<SlotWork, 'kind' | 'stage' | 'backlog' | 'nodeIds'> | undefined {
   const { groupId } = group;
   const desired = desiredMembers(group);
-  const isDamaged = desired.some(({ nodeId }) => view.isAlive(nodeId) && view.damageOf(nodeId, groupId));
+  const isDamaged = desired.some(({ nodeId }) => view.damageOf(nodeId, groupId) && view.isAlive(nodeId));
   const kind = isDamaged ? 'rebuild' : 'membership change';
   const leader = view.leaderOf(groupId);
   const configuration = leader?.report.configuration;
