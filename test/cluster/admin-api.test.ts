@@ -51,7 +51,14 @@ test('reflection lists the services and their methods', async () => {
 
 test('GetCluster, ListTables and CreateTable are called without proto files', async () => {
   const seen = await call(ADMIN, 'GetCluster');
-  assert.deepEqual(Object.keys(seen).sort(), ['clusterId', 'epoch', 'nodes', 'pmVersion', 'tables']);
+  assert.deepEqual(Object.keys(seen).sort(), [
+    'clusterId',
+    'epoch',
+    'leaderAddress',
+    'nodes',
+    'pmVersion',
+    'tables',
+  ]);
   assert.equal((seen.nodes as readonly unknown[]).length, 3);
   const made = await call(ADMIN, 'CreateTable', { name: 'via-grpc', slots: 2, mode: 'TABLE_MODE_QUORUM' });
   assert.deepEqual(made, {

@@ -104,11 +104,7 @@ export class BuggyCopy {
     const { compilerOptions } = JSON.parse(readFileSync(join(packageRoot, 'tsconfig.json'), 'utf8'));
     writeFileSync(
       join(this.folder, 'tsconfig.json'),
-      JSON.stringify({
-        compilerOptions,
-        include: ['src', 'test/sim', 'jepsen-style/checkers'],
-        exclude: ['**/*.test.ts', '**/*.long.ts'],
-      }),
+      JSON.stringify({ compilerOptions, include: ['src', 'test/sim/bug-hunt.ts', 'test/sim/worker.ts'] }),
     );
   }
 

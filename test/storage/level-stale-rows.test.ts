@@ -39,7 +39,8 @@ async function overwrite(
 ): Promise<void> {
   for (let version = 1; version <= VERSIONS; version++)
     for (let row = 0; row < ROWS; row++) await put(row, randomBytes(VALUE_BYTES).fill(version, 0, 1));
-  await database.compactRange(EVERYTHING.from, EVERYTHING.to);
+  // The first call picks its levels before it flushes the memtable, so it may leave the newest tables alone.
+  for (let pass = 0; pass < 2; pass++) await database.compactRange(EVERYTHING.from, EVERYTHING.to);
 }
 
 async function splitKeys(path: string): Promise<Buffer[]> {
