@@ -19,7 +19,7 @@ const files = (readdirSync(here, { recursive: true }) as string[])
   .filter((name) => name.endsWith(suffix))
   .filter((name) => folders.length === 0 || folders.some((folder) => name.startsWith(folder)))
   .sort();
-const TIMED = ['async-failover', 'drain', 'hostile', 'kill', 'replicas', 'snapshot'].map(
+const TIMED = ['async-failover', 'drain', 'hostile', 'kill', 'snapshot'].map(
   (name) => `cluster/${name}.test.js`,
 );
 const isLong = suffix === '.long.js';

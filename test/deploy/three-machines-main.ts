@@ -1,4 +1,4 @@
-/** What three-machines.test.ts runs apart from everything else, and three-machines.long.ts with the argument `each`: see there. */
+/** What first-machine-lost.long.ts runs apart from everything else, and three-machines.long.ts with the argument `each`: see there. */
 import assert from 'node:assert/strict';
 import type { ChildProcess } from 'node:child_process';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
