@@ -1,5 +1,5 @@
 /**
- * What a node observes of its peers and of the followers that it leads. It is part of every report to the placement manager, which derives the
+ * A node's observations of its peers and of the followers that it leads. It is part of every report to the placement manager, which derives the
  * cluster's risks from it. Only problems are listed, so the report of a healthy node is empty.
  */
 

@@ -15,7 +15,7 @@ import { increxOptions } from './strings/increx.js';
 import { msetexArguments } from './strings/newer.js';
 import { setOptions } from './strings/string.js';
 
-/** What a command did to one key. */
+/** The change that a command made to one key. */
 interface KeyOutcome {
   readonly view: View;
   readonly args: Args;
@@ -111,7 +111,7 @@ function move(push: string, pop: string): readonly (readonly [number, Events])[]
   ];
 }
 
-/** LMPOP and its relatives: the word after the keys chooses the end. */
+/** LMPOP and related commands: the argument after the keys chooses the end. */
 function popOfMany(countAt: number, word: string, ifWord: string, otherwise: string): Rule {
   return onChange(
     removes(({ args }) => [

@@ -1,5 +1,5 @@
 /**
- * What ties a running process to its node id, whatever its address and whichever copy of the data directory it runs on: the number of this start,
+ * Ties a running process to its node id, whatever its address and whichever copy of the data directory it runs on: the number of this start,
  * the detection of rollbacks, and the discovery of peers that have moved.
  */
 import type { Boot } from '../cluster/topology.js';

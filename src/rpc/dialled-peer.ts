@@ -66,7 +66,7 @@ export class DialledPeer {
     return this.connection?.isUp === true;
   }
 
-  /** Adopts new candidates if the current attempt or connection can go on. Returns false if the peer has to be dialed anew. */
+  /** Adopts new candidates if the current attempt or connection can continue. Returns false if the peer has to be dialed again. */
   adopt(candidates: readonly PeerAddress[]): boolean {
     const isKnown = (address: PeerAddress): boolean =>
       this.candidates.some((known) => isSameAddress(known, address));

@@ -1,7 +1,7 @@
 /**
  * Resolves host names for gRPC channels, and remembers the last addresses of each name.
  *
- * A resolver whose first DNS server is dead needs five seconds for every lookup, longer than our connect deadlines. grpc-js resolves anew for each
+ * A resolver whose first DNS server is dead needs five seconds for every lookup, longer than our connect deadlines. grpc-js resolves again for each
  * channel, and we open a new channel for each attempt, so no attempt would ever succeed. Here a lookup outlives the channel that started it, and a
  * name that was resolved once never waits long again. Callers with a deadline await `hostNames.resolve` before they start it.
  */

@@ -63,7 +63,7 @@ export interface PlacementClientOptions {
   readonly outdated?: (why: string) => void;
   /** The node's activity since the last call, so it is called only when a report is really sent. Undefined: nothing to report. */
   readonly activity?: () => Activity | undefined;
-  /** What operators should know about a rollback of this node's disk; empty if nothing. */
+  /** The warning for operators about a rollback of this node's disk; empty if nothing. */
   readonly rollbackWarning?: () => string;
 }
 

@@ -12,7 +12,7 @@ export interface RunMark extends Boot {
   readonly tick: number;
 }
 
-/** What the transport needs of the node's run history. */
+/** The part of the node's run history that the transport needs. */
 export interface RunMarks {
   /** This node's newest durable mark. */
   readonly own: RunMark | undefined;

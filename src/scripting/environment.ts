@@ -32,7 +32,7 @@ function ${ERROR_HANDLER}(thrown)
   return thrown
 end`;
 
-/** What differs between the versions of Redis that scripts may see. */
+/** The differences between the versions of Redis that scripts may see. */
 export interface Dialect {
   readonly version: string;
   /** Whether `os.clock` exists. */

@@ -41,7 +41,7 @@ export function sizeOf(argv: Argv): number {
 
 const WORD_OVERHEAD_BYTES = 64;
 
-/** Options of SET and its relatives whose argument may be any word. */
+/** Options of SET and related commands whose argument may be any word. */
 const COMPARISONS: ReadonlySet<string> = new Set(['ifeq', 'ifne', 'ifdeq', 'ifdne']);
 
 /**

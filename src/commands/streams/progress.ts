@@ -62,7 +62,7 @@ function estimateRead(extent: Extent, id: StreamId): bigint {
   return id !== 0n && id < extent.maxDeletedId ? UNKNOWN : readUpTo(extent, id);
 }
 
-/** The rule for log entries below STREAMS_8_LEVEL. Whether a count that was right at `id` goes on being right: nothing was deleted from there on. */
+/** The rule for log entries below STREAMS_8_LEVEL. Whether a count that was right at `id` remains right: nothing was deleted from there on. */
 function isCounted({ count, firstId, maxDeletedId }: Extent, entriesRead: bigint, id: StreamId): boolean {
   const hasGap = count > 0n && maxDeletedId !== 0n && firstId <= maxDeletedId && id <= maxDeletedId;
   return entriesRead !== UNKNOWN && !hasGap;

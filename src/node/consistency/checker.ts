@@ -29,7 +29,7 @@ import { Round } from './round.js';
 import { Schedule } from './schedule.js';
 import { type Finding, judge } from './verdict.js';
 
-/** How often a step is repeated for a replica that skipped it. After that the pass goes on without that replica. */
+/** How often a step is repeated for a replica that skipped it. After that the pass continues without that replica. */
 const RETRIES_MAX = 20;
 /** How long one request of `talus verify` keeps taking steps before it reports its progress. */
 const REQUEST_MS = 500;

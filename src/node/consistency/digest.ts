@@ -1,5 +1,5 @@
 /**
- * Computes the digest of a range of a replica's rows as of its applied index, while the replica goes on applying.
+ * Computes the digest of a range of a replica's rows as of its applied index, while the replica keeps applying.
  *
  * A range starts at a cursor and ends when a budget of bytes is spent, so equal replicas end at the same row without having to agree on it
  * first. The order is: each record followed by the pages of its value, then the expiry index, then the internal records and the key count.

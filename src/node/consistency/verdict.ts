@@ -8,7 +8,7 @@ import type { Mismatch } from '../../cluster/consistency.js';
 import type { MemberId } from '../../raft/message.js';
 import { nodeOf } from '../../slot/model/descriptor.js';
 
-/** What a slot's replicas remember of a mismatch, until a later pass finds them all equal. */
+/** The record of a mismatch that a slot's replicas keep until a later pass finds them all equal. */
 export interface Finding extends Omit<Mismatch, 'groupId'> {
   /** The log index at which the digests differed. */
   readonly index: number;

@@ -27,7 +27,7 @@ export function nodeMemoryBytes({ totalBytes }: MemoryLimits, percent = 100): nu
   return Math.floor((totalBytes * percent) / 100);
 }
 
-/** What a node's heap holds in addition to records and pages. */
+/** The heap that a node needs in addition to records and pages. */
 export function heapRestBytes(memoryBytes: number): number {
   return Math.min(HEAP_REST_BYTES_MAX, memoryBytes / 8);
 }

@@ -1,4 +1,4 @@
-/** The command that status and error messages recommend when a table has lost the majority of its replicas for good. It matches docs/operations.md. Pure. */
+/** The command that status and error messages recommend when a table has lost the majority of its replicas permanently. It matches docs/operations.md. Pure. */
 import { MANAGER_TABLE } from '../../cluster/manager-table.js';
 import type { NodeInfo } from '../../cluster/topology.js';
 import { hostPort } from '../../rpc/credentials.js';

@@ -1,5 +1,5 @@
 /**
- * Lists the unfinished work on slots, whoever started it: splits, merges, membership changes and rebuilds of damaged replicas. It is derived
+ * Lists the unfinished work on slots, requested or automatic: splits, merges, membership changes and rebuilds of damaged replicas. It is derived
  * from the metadata and the nodes' reports, so it also covers work that no node has picked up.
  */
 import { desiredMembers, hasMember, isAsDesired } from '../../cluster/group-members.js';

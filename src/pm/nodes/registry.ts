@@ -172,7 +172,7 @@ export class NodeRegistry {
     this.entryOf(nodeId).rollbackWarning = warning;
   }
 
-  /** What the node last reported about a rollback of its disk; empty if nothing. */
+  /** The node's last report about a rollback of its disk; empty if nothing. */
   rollbackWarningOf(nodeId: number): string {
     return this.ownRollbackWarning(nodeId) || (this.nodes.get(nodeId)?.rollbackWarning ?? '');
   }

@@ -1,4 +1,4 @@
-/** What the wall clocks of the cluster's machines say about the current time. A node measures it in node/peers/cluster-clock.ts. */
+/** The current time according to the wall clocks of the cluster's machines. A node measures it in node/peers/cluster-clock.ts. */
 
 /**
  * A majority of the machines' clocks has reached `earliestMs`, and a majority has not passed `latestMs`. As long as fewer than half of the clocks are
