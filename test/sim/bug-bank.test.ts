@@ -26,5 +26,8 @@ test('each bug of the bank still has its place in the source, exactly one', () =
 });
 
 test('worlds of each kind look for some bug, also after files were moved', () => {
-  assert.deepEqual(new Set(readBugs().map(worldsOf)), new Set(['carried', 'disks', 'members', 'long']));
+  assert.deepEqual(
+    new Set(readBugs().map(worldsOf)),
+    new Set(['carried', 'disks', 'members', 'routing', 'long']),
+  );
 });

@@ -76,7 +76,7 @@ export function misfits({ name, edits }: Bug): readonly string[] {
   });
 }
 
-type Worlds = 'carried' | 'disks' | 'members' | 'long';
+type Worlds = 'carried' | 'disks' | 'members' | 'routing' | 'long';
 
 /** The worlds in which a bug is looked for, by the files that it changes. All other bugs are looked for in long worlds. */
 const WORLDS: readonly (readonly [paths: RegExp, worlds: Worlds])[] = [
@@ -86,6 +86,7 @@ const WORLDS: readonly (readonly [paths: RegExp, worlds: Worlds])[] = [
   ],
   [/^src\/pm\/copies\//, 'disks'],
   [/^src\/pm\/tables\.ts$/, 'members'],
+  [/^src\/(slot\/requests\/range-check|node\/world\/routing-topology)\.ts$/, 'routing'],
 ];
 
 export function worldsOf({ edits }: Bug): Worlds {

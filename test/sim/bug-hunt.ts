@@ -1,7 +1,7 @@
 /**
  * `bug-hunt SEEDS WORLDS` runs seeds 1, 2, ... of the program that it was compiled with, each once, and ends at the first that fails: `found SEED WORDS`.
- * The worlds are `long`, `members` (long ones with many changes of members), `carried` (short ones whose nodes carry the placement manager) or
- * `disks` (disks/lost-disks.ts).
+ * The worlds are `long`, `members` (long ones with many changes of members), `carried` (short ones whose nodes carry the placement manager),
+ * `routing` (short ones with many splits, merges and misrouted requests) or `disks` (disks/lost-disks.ts).
  */
 import { jobsOf, runBatch } from './batch.js';
 import { loseDisks } from './disks/lost-disks.js';
@@ -17,8 +17,8 @@ if (worlds === 'disks') {
     });
 } else {
   const form =
-    worlds === 'carried'
-      ? ({ form: 'short', isCarried: true } as const)
+    worlds === 'carried' || worlds === 'routing'
+      ? ({ form: 'short', isCarried: worlds === 'carried', misroutes: worlds === 'routing' } as const)
       : ({ form: 'long', changesMembers: worlds === 'members' } as const);
   await runBatch({
     jobs: jobsOf(1, seeds, form, 0),

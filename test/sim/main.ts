@@ -1,7 +1,8 @@
 /**
  * `npm run sim -- --seeds N [--from FIRST] [--workers W] [--twice-every T] [--short] [--range]`: random seeds, each (or one in T) twice,
  * which must leave the same trace; with `--range` on a table by range, with `--carried` in nodes that carry the placement manager,
- * with `--members` under many changes of members, with `--growth` of a table that grows under load and shrinks again;
+ * with `--members` under many changes of members, with `--routing` under many splits, merges and misrouted requests,
+ * with `--growth` of a table that grows under load and shrinks again;
  * `npm run sim -- --seed S [--faults 3,7] [--clients 1] [--commands 40] [--short] [--range]`: one again with its story;
  * `npm run sim -- --seed S --shrink [--shrink-seconds N]`: the smallest run found that still fails in the same way.
  *
@@ -39,6 +40,7 @@ const OPTIONS = {
   range: { type: 'boolean' },
   carried: { type: 'boolean' },
   members: { type: 'boolean' },
+  routing: { type: 'boolean' },
   growth: { type: 'boolean' },
   shrink: { type: 'boolean' },
   'shrink-seconds': { type: 'string' },
@@ -63,6 +65,7 @@ function optionsOf(argv: readonly string[]): Options & { readonly single: boolea
     ...(values.range && { by: 'range' }),
     ...(values.carried && { isCarried: true }),
     ...(values.members && { changesMembers: true }),
+    ...(values.routing && { misroutes: true }),
     ...(values.growth && { isGrowing: true }),
     shrink: values.shrink === true,
     shrinkSeconds: number('shrink-seconds', values['shrink-seconds'] ?? String(SHRINK_SECONDS)),
@@ -92,6 +95,7 @@ export function commandOf(seed: number, options: RunOptions): string {
   if (options.by === 'range') words.push('--range');
   if (options.isCarried) words.push('--carried');
   if (options.changesMembers) words.push('--members');
+  if (options.misroutes) words.push('--routing');
   if (options.isGrowing) words.push('--growth');
   if (options.faults !== undefined) words.push(`--faults ${listOf(options.faults)}`);
   if (options.clients !== undefined) words.push(`--clients ${listOf(options.clients)}`);

@@ -13,6 +13,7 @@ import { startCensus } from './census.js';
 import { compareReplicas } from './checks/dumps.js';
 import { judge } from './checks/judge.js';
 import { unrest } from './checks/rest.js';
+import type { FaultKind, PlannedFault } from './fault-plan.js';
 import { isOver } from './moves.js';
 import { probe } from './probes.js';
 import { QueueWorkload } from './queue-workload.js';
@@ -80,6 +81,8 @@ export interface RunOptions {
   readonly isCarried?: boolean;
   /** Every second fault is a change of members, so that nodes leave a group and come back to it. */
   readonly changesMembers?: boolean;
+  /** Two of three faults misroute requests, or split or merge slots. The table starts with four slots. */
+  readonly misroutes?: boolean;
   /** No random run, but a table that grows under load (growth-world.ts). */
   readonly isGrowing?: boolean;
 }
@@ -93,18 +96,22 @@ export function simulate(seed: number, options: RunOptions = {}): Promise<RunRes
 }
 
 function restricted(scenario: Scenario, options: RunOptions): Scenario {
-  const { by, isCarried, changesMembers, faults, commands } = options;
-  const planned = scenario.faults.map((fault) =>
-    changesMembers && fault.number % 2 === 0 ? { ...fault, kind: 'membership' as const } : fault,
-  );
+  const { by, isCarried, misroutes, faults, commands } = options;
+  const planned = scenario.faults.map((fault) => ({ ...fault, kind: faultKind(fault, options) }));
   return {
     ...scenario,
     ...(by && { by }),
     ...(isCarried && { isCarried }),
+    ...(misroutes && { slots: 4 }),
     faults: planned.filter(({ number }) => faults?.includes(number) ?? true),
     // Smaller than it is, nothing is owed.
     ...(commands !== undefined && { commands, answersMin: 0 }),
   };
+}
+
+function faultKind({ number, kind }: PlannedFault, { changesMembers, misroutes }: RunOptions): FaultKind {
+  if (changesMembers && number % 2 === 0) return 'membership';
+  return misroutes ? ([kind, 'misroute', 'slots'] as const)[number % 3]! : kind;
 }
 
 /** Runs `story` in a world of its own, guarded: whatever goes wrong anywhere comes out as a RunFailure. */
