@@ -81,7 +81,8 @@ function list(stream: Stream, group: Buffer, options: PendingOptions, nowMs: num
   const found: Reply[] = [];
   if (count === 0) return array(found);
   for (const pending of pendingEntries(stream, group, consumer, ids, count)) {
-    if (hasIdled(pending, minIdleMs, Math.max(nowMs, pending.deliveredMs))) found.push(pendingReply(pending, nowMs));
+    if (hasIdled(pending, minIdleMs, Math.max(nowMs, pending.deliveredMs)))
+      found.push(pendingReply(pending, nowMs));
     if (found.length === count) break;
   }
   return array(found);
