@@ -62,10 +62,14 @@ export class Verification {
       );
     const timer = every(deps.env, REPORT_MS, () => this.report(false));
     try {
-      for (let todo = this.remaining(); todo.length > 0 && !deps.isCancelled(); todo = this.remaining()) {
-        totals.slots = totals.slotsDone + todo.length;
+      for (
+        let pending = this.remaining();
+        pending.length > 0 && !deps.isCancelled();
+        pending = this.remaining()
+      ) {
+        totals.slots = totals.slotsDone + pending.length;
         // The workers share one iterator.
-        const targets = todo.values();
+        const targets = pending.values();
         const work = async (): Promise<void> => {
           for (const target of targets) await this.verifySlot(target);
         };
