@@ -1,67 +1,68 @@
 /**
- * What operators may do to nodes, slots and operations: each a call of the admin API, as the command line makes it.
+ * Dashboard actions on nodes, slots and operations. Each one makes the same admin API call as the CLI.
  */
 
 import type { NodeRow, OperationRow, SlotRow } from '../src/pm/board/wire.js';
 import type { AdminMove, AdminOperation } from '../src/rpc/admin-wire.js';
-import { send } from './client.js';
+import { post } from './client.js';
 import type { Action, Field } from './dialog.js';
-import { many } from './words.js';
+import { plural } from './words.js';
 
-interface Begun {
+interface OperationResponse {
   readonly operation: AdminOperation | null;
 }
 
-function labelOf({ nodeId, name }: NodeRow): string {
+function nodeLabel({ nodeId, name }: NodeRow): string {
   return `${name} (${nodeId})`;
 }
 
-function choice(name: string, label: string, nodes: readonly NodeRow[]): Field {
-  return { name, label, options: nodes.map((node) => [`${node.nodeId}`, labelOf(node)]) };
+function nodeField(name: string, label: string, nodes: readonly NodeRow[]): Field {
+  return { name, label, options: nodes.map((node) => [`${node.nodeId}`, nodeLabel(node)]) };
 }
 
-function begun({ operation }: Begun): string {
-  return `Operation ${operation!.id} begun: ${operation!.text}`;
+function startedMessage({ operation }: OperationResponse): string {
+  return `Started operation ${operation!.id}: ${operation!.text}`;
 }
 
 export function drain(node: NodeRow): Action {
   return {
-    title: `Empty ${node.name}`,
-    text: `All ${many(node.copies, 'copy', 'copies')} on ${labelOf(node)} go to other nodes, a few at a time, while clients work. It takes no new ones until it is activated again.`,
-    verb: `Drain ${node.name}`,
+    title: `Drain ${node.name}`,
+    text: `Moves ${plural(node.copies, 'replica')} from ${nodeLabel(node)} to other nodes, a few at a time and without downtime. The node receives no new replicas until you activate it again.`,
+    submitLabel: `Drain ${node.name}`,
     command: () => `talus node drain ${node.nodeId}`,
-    run: async () => begun(await send<Begun>('do/DrainNode', { node: `${node.nodeId}` })),
+    run: async () =>
+      startedMessage(await post<OperationResponse>('do/DrainNode', { node: `${node.nodeId}` })),
   };
 }
 
 export function activate(node: NodeRow): Action {
   return {
     title: `Activate ${node.name}`,
-    text: `${labelOf(node)} takes copies again. Where it is being emptied, that ends.`,
-    verb: `Activate ${node.name}`,
+    text: `Allows ${nodeLabel(node)} to receive replicas again, and cancels its drain if one is running.`,
+    submitLabel: `Activate ${node.name}`,
     command: () => `talus node activate ${node.nodeId}`,
     run: async () => {
-      await send('do/ActivateNode', { node: `${node.nodeId}` });
-      return `${node.name} takes copies again`;
+      await post('do/ActivateNode', { node: `${node.nodeId}` });
+      return `Activated ${node.name}`;
     },
   };
 }
 
 export function replace(node: NodeRow, nodes: readonly NodeRow[]): Action {
-  const others = nodes.filter((one) => one !== node && one.state === 'up');
-  const by = choice('by', 'Where to', others);
+  const others = nodes.filter((other) => other !== node && other.state === 'up');
+  const by = nodeField('by', 'Target node', others);
   return {
     title: `Replace ${node.name}`,
-    text: `The ${many(node.copies, 'copy', 'copies')} of ${labelOf(node)} are made anew on other nodes, from the copies that are left.`,
-    fields: [{ ...by, options: [['', 'whoever has least'], ...by.options!] }],
-    verb: `Replace ${node.name}`,
+    text: `Rebuilds the ${plural(node.copies, 'replica')} of ${nodeLabel(node)} on other nodes, using the remaining replicas as the source.`,
+    fields: [{ ...by, options: [['', 'Automatic (least-loaded nodes)'], ...by.options!] }],
+    submitLabel: `Replace ${node.name}`,
     command: ({ by: chosen }) => `talus node replace ${node.nodeId} ${chosen}`.trim(),
     run: async ({ by: chosen }) => {
-      const { slots } = await send<{ readonly slots: number }>('do/ReplaceNode', {
+      const { slots } = await post<{ readonly slots: number }>('do/ReplaceNode', {
         node: `${node.nodeId}`,
         by: chosen,
       });
-      return `${many(slots, 'slot')} of ${node.name} get their copies elsewhere`;
+      return `Rebuilding ${plural(slots, 'replica')} of ${node.name} on other nodes`;
     },
   };
 }
@@ -69,13 +70,13 @@ export function replace(node: NodeRow, nodes: readonly NodeRow[]): Action {
 export function remove(node: NodeRow): Action {
   return {
     title: `Remove ${node.name}`,
-    text: `${labelOf(node)} leaves the cluster for good: should its process come back, it is refused. No slot may count on it any more.`,
-    verb: `Remove ${node.name}`,
-    typed: node.name,
+    text: `Permanently removes ${nodeLabel(node)} from the cluster. If its process restarts, it is rejected. The node must no longer be a member of any slot.`,
+    submitLabel: `Remove ${node.name}`,
+    confirmText: node.name,
     command: () => `talus node remove ${node.nodeId}`,
     run: async () => {
-      await send('do/RemoveNode', { node: `${node.nodeId}` });
-      return `${node.name} is removed`;
+      await post('do/RemoveNode', { node: `${node.nodeId}` });
+      return `Removed ${node.name}`;
     },
   };
 }
@@ -83,62 +84,64 @@ export function remove(node: NodeRow): Action {
 export function cancel({ id, text }: OperationRow): Action {
   return {
     title: `Cancel operation ${id}`,
-    text: `"${text}" begins no further move. Copies on their way arrive.`,
-    verb: 'Cancel the operation',
+    text: `Stops "${text}" from starting further moves. Moves that are in progress will finish.`,
+    submitLabel: 'Cancel operation',
     command: () => `talus operation cancel ${id}`,
     run: async () => {
-      await send('do/CancelOperation', { id });
-      return `Operation ${id} is cancelled`;
+      await post('do/CancelOperation', { id });
+      return `Canceled operation ${id}`;
     },
   };
 }
 
-interface Plan extends Begun {
+interface RebalanceResponse extends OperationResponse {
   readonly moves: readonly AdminMove[];
 }
 
-/** Asks first what would be moved. */
+/** Runs a dry run first. Returns undefined if the replicas are already balanced. */
 export async function rebalance(): Promise<Action | undefined> {
-  const { moves } = await send<Plan>('do/Rebalance', { dryRun: true });
+  const { moves } = await post<RebalanceResponse>('do/Rebalance', { dryRun: true });
   if (moves.length === 0) return undefined;
   return {
-    title: 'Spread copies evenly',
-    text: `${many(moves.length, 'copy', 'copies')} would go from full nodes to empty ones, a few at a time, while clients work.`,
-    verb: 'Rebalance',
+    title: 'Rebalance replicas',
+    text: `Moves ${plural(moves.length, 'replica')} from the fullest nodes to the emptiest, a few at a time and without downtime.`,
+    submitLabel: 'Rebalance',
     command: () => 'talus rebalance',
     run: async () => {
-      const plan = await send<Plan>('do/Rebalance', {});
-      return plan.operation ? begun(plan) : 'Copies are spread evenly already';
+      const plan = await post<RebalanceResponse>('do/Rebalance', {});
+      return plan.operation ? startedMessage(plan) : 'Replicas are already balanced';
     },
   };
 }
 
-export function moveCopy(
+export function moveReplica(
   table: string,
   slot: number,
   { copies }: SlotRow,
   nodes: readonly NodeRow[],
 ): Action {
-  const has = (node: NodeRow): boolean => copies.some(({ nodeId }) => nodeId === node.nodeId);
+  const hasReplica = (node: NodeRow): boolean => copies.some(({ nodeId }) => nodeId === node.nodeId);
   return {
-    title: `Move a copy of slot ${slot}`,
-    text: `One copy of slot ${slot} of table ${table} goes to another node, while clients work.`,
+    title: `Move a replica of slot ${slot}`,
+    text: `Moves one replica of slot ${slot} of table ${table} to another node, without downtime.`,
     fields: [
-      choice('from', 'From', nodes.filter(has)),
-      choice(
+      nodeField('from', 'From', nodes.filter(hasReplica)),
+      nodeField(
         'to',
         'To',
-        nodes.filter((node) => !has(node) && node.state === 'up'),
+        nodes.filter((node) => !hasReplica(node) && node.state === 'up'),
       ),
     ],
-    verb: 'Move the copy',
+    submitLabel: 'Move replica',
     command: ({ from, to }) => `talus slot move ${table} ${slot} ${from} ${to}`,
     run: async ({ from, to }) =>
-      begun(await send<Begun>('do/MoveSlot', { table, slot, fromNode: from, toNode: to })),
+      startedMessage(
+        await post<OperationResponse>('do/MoveSlot', { table, slot, fromNode: from, toNode: to }),
+      ),
   };
 }
 
-export function leadElsewhere(
+export function transferLeader(
   table: string,
   slot: number,
   { copies, leader }: SlotRow,
@@ -148,14 +151,14 @@ export function leadElsewhere(
     copies.some(({ nodeId, state }) => nodeId === node.nodeId && nodeId !== leader && state === 'here'),
   );
   return {
-    title: `Another leader for slot ${slot}`,
-    text: `Slot ${slot} of table ${table} is led by another of its nodes. PM may spread leaders again later.`,
-    fields: [choice('to', 'Leader', followers)],
-    verb: 'Hand it over',
+    title: `Transfer leadership of slot ${slot}`,
+    text: `Makes another replica the leader of slot ${slot} of table ${table}. The placement manager may rebalance leaders later.`,
+    fields: [nodeField('to', 'New leader', followers)],
+    submitLabel: 'Transfer leadership',
     command: ({ to }) => `talus slot transfer ${table} ${slot} ${to}`,
     run: async ({ to }) => {
-      await send('do/TransferLeader', { table, slot, toNode: to });
-      return `Slot ${slot} has another leader`;
+      await post('do/TransferLeader', { table, slot, toNode: to });
+      return `Transferred leadership of slot ${slot}`;
     },
   };
 }

@@ -1,98 +1,103 @@
 /**
- * The board: a live page of the cluster, served by PM. This file is its frame: who looks, which view, and what every view shares.
+ * Entry point of the web dashboard, which the placement manager (PM) serves. Handles login, navigation between pages,
+ * and the state that all pages share.
  */
 import 'uplot/dist/uPlot.min.css';
 import './board.css';
 import { render } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { Chart, Elsewhere, Overview, SessionView } from '../src/pm/board/wire.js';
-import { askSession, send } from './client.js';
+import { fetchSession, post } from './client.js';
 import { CommandsPage } from './commands.js';
 import { DataPage } from './data.js';
 import { type Action, ActionDialog } from './dialog.js';
-import { joined, nextStep } from './hour.js';
-import { type Live, useLive } from './live.js';
+import { appendSteps, nextStep } from './hour.js';
+import { type Polled, usePolling } from './live.js';
 import { Login } from './login.js';
 import { OperationsPage } from './operations.js';
 import { OverviewPage } from './overview.js';
 import { SlotsPage } from './slots.js';
-import { clock, many } from './words.js';
+import { formatTime, plural } from './words.js';
 
-const LOOK_MS = 2000;
-const SESSION_MS = 3000;
-/** How long it is said what was done. */
-const SAID_MS = 10_000;
+const POLL_INTERVAL_MS = 2000;
+const SESSION_RETRY_MS = 3000;
+/** How long the confirmation of an action stays visible. */
+const TOAST_MS = 10_000;
 
-const VIEWS = {
+const PAGES = {
   overview: 'Overview',
   slots: 'Slots',
   commands: 'Commands',
   operations: 'Operations',
   data: 'Data',
 } as const;
-type View = keyof typeof VIEWS;
+type PageName = keyof typeof PAGES;
 
-function Board() {
+function Dashboard() {
   const [session, setSession] = useState<SessionView>();
-  const [trouble, setTrouble] = useState('');
-  const look = (): void => {
-    askSession().then(
-      (found) => {
-        setSession(found);
-        setTrouble('');
+  const [failure, setFailure] = useState('');
+  const loadSession = (): void => {
+    fetchSession().then(
+      (loaded) => {
+        setSession(loaded);
+        setFailure('');
       },
       (error: Error) => {
-        setTrouble(error.message);
-        setTimeout(look, SESSION_MS);
+        setFailure(error.message);
+        setTimeout(loadSession, SESSION_RETRY_MS);
       },
     );
   };
-  // Asked once; the views say when it has ended.
-  useEffect(look, []);
-  if (session === undefined) return trouble === '' ? null : <p class="trouble alone">{trouble}</p>;
-  if (!session.isLoggedIn) return <Login session={session} onIn={look} />;
-  return <Cluster session={session} onOut={look} />;
+  // Load the session once. Later requests report when it has expired.
+  useEffect(loadSession, []);
+  if (session === undefined) return failure === '' ? null : <p class="error full-page">{failure}</p>;
+  if (!session.isLoggedIn) return <Login session={session} onLogin={loadSession} />;
+  return <Cluster session={session} onLogout={loadSession} />;
 }
 
-function Cluster({ session, onOut }: { readonly session: SessionView; readonly onOut: () => void }) {
+function Cluster({ session, onLogout }: { readonly session: SessionView; readonly onLogout: () => void }) {
   const hour = useRef<Chart | undefined>(undefined);
-  const live = useLive<Overview | Elsewhere>('overview', () => ({ since: nextStep(hour.current) }), LOOK_MS);
-  const { view, trouble, refresh } = live;
-  const [action, act] = useState<Action>();
-  const [said, say] = useState('');
+  const live = usePolling<Overview | Elsewhere>(
+    'overview',
+    () => ({ since: nextStep(hour.current) }),
+    POLL_INTERVAL_MS,
+  );
+  const { view, failure, refresh } = live;
+  const [action, openDialog] = useState<Action>();
+  const [toast, setToast] = useState('');
   const page = usePage();
   const overview = view !== undefined && 'chart' in view ? view : undefined;
-  const shownHour = useMemo(() => {
-    if (overview !== undefined) hour.current = joined(hour.current, overview.chart);
+  const chartData = useMemo(() => {
+    if (overview !== undefined) hour.current = appendSteps(hour.current, overview.chart);
     return hour.current;
   }, [overview]);
   useEffect(() => {
-    // Logged out, or PM has begun anew and knows this page no more.
-    if (trouble?.status === 401 || trouble?.status === 403) onOut();
-  }, [trouble]);
+    // The user was logged out, or PM has restarted and lost the session.
+    if (failure?.status === 401 || failure?.status === 403) onLogout();
+  }, [failure]);
   useEffect(() => {
-    const timer = setTimeout(() => say(''), SAID_MS);
+    const timer = setTimeout(() => setToast(''), TOAST_MS);
     return () => clearTimeout(timer);
-  }, [said]);
-  const logOut = (): void => void send('logout', {}).then(onOut, onOut);
+  }, [toast]);
+  const logOut = (): void => void post('logout', {}).then(onLogout, onLogout);
   return (
     <>
-      <Head page={page} live={live} overview={overview} logOut={session.needsLogin ? logOut : undefined} />
+      <Header page={page} live={live} overview={overview} logOut={session.needsLogin ? logOut : undefined} />
       <main>
-        {view !== undefined && 'leader' in view && <NotLeading {...view} />}
-        {overview !== undefined && shownHour !== undefined && (
-          <Page page={page} overview={overview} hour={shownHour} act={act} />
+        {view !== undefined && 'leader' in view && <NotLeaderNotice {...view} />}
+        {overview !== undefined && chartData !== undefined && (
+          <Page page={page} overview={overview} hour={chartData} openDialog={openDialog} />
         )}
       </main>
-      <p class="said" role="status">
-        {said}
+      <p class="toast" role="status">
+        {toast}
       </p>
       {action && (
         <ActionDialog
           action={action}
-          onEnd={(done) => {
-            act(undefined);
-            if (done !== undefined) say(done);
+          onClose={(message) => {
+            openDialog(undefined);
+            if (message !== undefined) setToast(message);
             refresh();
           }}
         />
@@ -102,20 +107,20 @@ function Cluster({ session, onOut }: { readonly session: SessionView; readonly o
 }
 
 interface PageProps {
-  readonly page: View;
+  readonly page: PageName;
   readonly overview: Overview;
   readonly hour: Chart;
-  readonly act: (action: Action) => void;
+  readonly openDialog: (action: Action) => void;
 }
 
-function Page({ page, overview, hour, act }: PageProps) {
+function Page({ page, overview, hour, openDialog }: PageProps) {
   switch (page) {
     case 'slots':
-      return <SlotsPage overview={overview} act={act} />;
+      return <SlotsPage overview={overview} openDialog={openDialog} />;
     case 'commands':
       return <CommandsPage overview={overview} />;
     case 'operations':
-      return <OperationsPage overview={overview} act={act} />;
+      return <OperationsPage overview={overview} openDialog={openDialog} />;
     case 'data':
       return <DataPage overview={overview} />;
     default:
@@ -123,31 +128,31 @@ function Page({ page, overview, hour, act }: PageProps) {
   }
 }
 
-interface HeadProps {
-  readonly page: View;
-  readonly live: Live<unknown>;
+interface HeaderProps {
+  readonly page: PageName;
+  readonly live: Polled<unknown>;
   readonly overview: Overview | undefined;
   readonly logOut: (() => void) | undefined;
 }
 
-function Head({ page, live: { trouble }, overview, logOut }: HeadProps) {
+function Header({ page, live: { failure }, overview, logOut }: HeaderProps) {
   const risks = overview?.risks.length ?? 0;
   return (
     <header class="head">
       <a class="name" href="#overview">
         Talus
       </a>
-      <nav aria-label="Views">
-        {Object.entries(VIEWS).map(([name, title]) => (
+      <nav aria-label="Pages">
+        {Object.entries(PAGES).map(([name, title]) => (
           <a key={name} href={`#${name}`} aria-current={name === page ? 'page' : undefined}>
             {title}
           </a>
         ))}
       </nav>
-      <span class={trouble ? 'pulse lost' : 'pulse'}>
-        {trouble
-          ? `✕ ${trouble.message}`
-          : overview && `${risks > 0 ? `! ${many(risks, 'risk')}` : '✓'} ${clock(overview.atMs)}`}
+      <span class={failure ? 'connection lost' : 'connection'}>
+        {failure
+          ? `✕ ${failure.message}`
+          : overview && `${risks > 0 ? `! ${plural(risks, 'warning')}` : '✓'} ${formatTime(overview.atMs)}`}
       </span>
       {logOut && (
         <button type="button" onClick={logOut}>
@@ -158,16 +163,16 @@ function Head({ page, live: { trouble }, overview, logOut }: HeadProps) {
   );
 }
 
-function NotLeading({ leader, leadingBoard }: Elsewhere) {
+function NotLeaderNotice({ leader, leadingBoard }: Elsewhere) {
   return (
-    <section class="verdict" aria-label="Elsewhere">
-      <h1>Another placement manager leads</h1>
+    <section class="health" aria-label="Not the leader">
+      <h1>This placement manager is not the leader</h1>
       <p>
         {leadingBoard === '' ? (
-          <>It is at {leader}, and can't be reached from here now.</>
+          <>The leader is {leader}, which is currently unreachable from here.</>
         ) : (
           <>
-            It is at {leader}, and its board at <a href={leadingBoard}>{leadingBoard}</a>.
+            The leader is {leader}. Its dashboard is at <a href={leadingBoard}>{leadingBoard}</a>.
           </>
         )}
       </p>
@@ -175,19 +180,19 @@ function NotLeading({ leader, leadingBoard }: Elsewhere) {
   );
 }
 
-/** The view is in the address, so that it can be linked to and gone back from. */
-function usePage(): View {
-  const read = (): View => {
+/** Returns the current page. It is stored in the URL fragment, so that links and the back button work. */
+function usePage(): PageName {
+  const read = (): PageName => {
     const name = location.hash.slice(1);
-    return name in VIEWS ? (name as View) : 'overview';
+    return name in PAGES ? (name as PageName) : 'overview';
   };
   const [page, setPage] = useState(read);
   useEffect(() => {
-    const changed = (): void => setPage(read());
-    addEventListener('hashchange', changed);
-    return () => removeEventListener('hashchange', changed);
+    const onHashChange = (): void => setPage(read());
+    addEventListener('hashchange', onHashChange);
+    return () => removeEventListener('hashchange', onHashChange);
   }, []);
   return page;
 }
 
-render(<Board />, document.getElementById('board')!);
+render(<Dashboard />, document.getElementById('board')!);

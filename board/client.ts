@@ -1,9 +1,10 @@
 /**
- * How the page asks PM. A refusal is thrown with the sentence that PM gave.
+ * HTTP client for the dashboard API of the placement manager (PM). A failed request throws an `ApiError` with PM's
+ * message.
  */
 import type { Refusal, SessionView } from '../src/pm/board/wire.js';
 
-export class Refused extends Error {
+export class ApiError extends Error {
   constructor(
     readonly status: number,
     message: string,
@@ -12,46 +13,46 @@ export class Refused extends Error {
   }
 }
 
-const PATIENCE_MS = 15_000;
+const REQUEST_TIMEOUT_MS = 15_000;
 let token = '';
 
-export async function askSession(): Promise<SessionView> {
-  const session = await ask<SessionView>('session');
+export async function fetchSession(): Promise<SessionView> {
+  const session = await get<SessionView>('session');
   token = session.token;
   return session;
 }
 
-export function ask<Answer>(
+export function get<Result>(
   name: string,
   query: Readonly<Record<string, string | number>> = {},
-): Promise<Answer> {
-  const words = new URLSearchParams(Object.entries(query).map(([key, value]) => [key, `${value}`]));
-  return fetched(`api/${name}${words.size > 0 ? `?${words}` : ''}`, { method: 'GET' });
+): Promise<Result> {
+  const params = new URLSearchParams(Object.entries(query).map(([key, value]) => [key, `${value}`]));
+  return fetchJson(`api/${name}${params.size > 0 ? `?${params}` : ''}`, { method: 'GET' });
 }
 
-/** What changes something, or has a secret in it. */
-export async function send<Answer>(name: string, request: object): Promise<Answer> {
+/** Sends a POST request. Used for requests that modify the cluster or contain a secret. */
+export async function post<Result>(name: string, request: object): Promise<Result> {
   const body = JSON.stringify(request);
-  const post = (): Promise<Answer> => {
+  const attempt = (): Promise<Result> => {
     const headers = { 'content-type': 'application/json', 'x-talus-board': token };
-    return fetched(`api/${name}`, { method: 'POST', headers, body });
+    return fetchJson(`api/${name}`, { method: 'POST', headers, body });
   };
   try {
-    return await post();
+    return await attempt();
   } catch (error) {
-    if (!(error instanceof Refused) || error.status !== 403) throw error;
-    // PM has begun anew and knows this page no more: nothing was done yet.
-    await askSession();
-    return post();
+    if (!(error instanceof ApiError) || error.status !== 403) throw error;
+    // The CSRF token is stale because PM has restarted. The request had no effect, so it is safe to retry.
+    await fetchSession();
+    return attempt();
   }
 }
 
-async function fetched<Answer>(url: string, request: RequestInit): Promise<Answer> {
-  const signal = AbortSignal.timeout(PATIENCE_MS);
+async function fetchJson<Result>(url: string, request: RequestInit): Promise<Result> {
+  const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
   const response = await fetch(url, { ...request, signal }).catch(() => {
-    throw new Refused(0, 'the placement manager does not answer');
+    throw new ApiError(0, 'the placement manager is not responding');
   });
-  const answer = (await response.json().catch(() => ({ error: response.statusText }))) as Answer | Refusal;
-  if (!response.ok) throw new Refused(response.status, (answer as Refusal).error);
-  return answer as Answer;
+  const result = (await response.json().catch(() => ({ error: response.statusText }))) as Result | Refusal;
+  if (!response.ok) throw new ApiError(response.status, (result as Refusal).error);
+  return result as Result;
 }

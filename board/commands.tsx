@@ -1,56 +1,63 @@
 /**
- * How long each command takes, which errors clients are told, and the slow commands of all nodes in one list.
+ * The Commands page: latency by command, error replies by code, and the combined slow log of all nodes.
  */
 import { useState } from 'preact/hooks';
 import type { CommandsView, Overview, SlowRow } from '../src/pm/board/wire.js';
-import { useLive } from './live.js';
-import { Choice, Panel, Table } from './parts.js';
-import { nameOf } from './slots.js';
-import { count, duration, moment, shown, whole, word } from './words.js';
+import { usePolling } from './live.js';
+import { Panel, Select, Table } from './parts.js';
+import { nodeName } from './slots.js';
+import {
+  escapeForDisplay,
+  formatArgument,
+  formatCount,
+  formatDateTime,
+  formatDuration,
+  formatInteger,
+} from './words.js';
 
-const COMMANDS_MS = 2000;
-const SPANS = [
-  [1, 'last minute'],
-  [5, 'last 5 minutes'],
-  [60, 'last hour'],
+const POLL_INTERVAL_MS = 2000;
+const PERIODS = [
+  [1, 'Last minute'],
+  [5, 'Last 5 minutes'],
+  [60, 'Last hour'],
 ] as const;
 
 export function CommandsPage({ overview }: { readonly overview: Overview }) {
   const [minutes, setMinutes] = useState<number>(5);
-  const { view, trouble } = useLive<CommandsView>(
+  const { view, failure } = usePolling<CommandsView>(
     'commands',
     () => ({ minutes }),
-    COMMANDS_MS,
+    POLL_INTERVAL_MS,
     `commands ${minutes}`,
   );
-  const chooser = <Choice label="Of the" value={minutes} options={SPANS} onChange={setMinutes} />;
+  const selector = <Select label="Period" value={minutes} options={PERIODS} onChange={setMinutes} />;
   return (
     <>
-      <Panel title="Commands" aside={chooser}>
-        {trouble && <p class="trouble">{trouble.message}</p>}
+      <Panel title="Commands" aside={selector}>
+        {failure && <p class="error">{failure.message}</p>}
         {view && <CommandTable view={view} />}
         <p class="hint">
-          From a request to its answer on the node that the client asked, whichever answered it.
+          Latency is measured on the node that the client is connected to, and includes forwarding.
         </p>
       </Panel>
       <Panel title="Errors">{view && <Errors errors={view.errors} />}</Panel>
-      <Panel title="Slow commands">{view && <Slow slow={view.slow} overview={overview} />}</Panel>
+      <Panel title="Slow commands">{view && <SlowLog slow={view.slow} overview={overview} />}</Panel>
     </>
   );
 }
 
 function CommandTable({ view: { commands } }: { readonly view: CommandsView }) {
-  if (commands.length === 0) return <p class="empty">No client has asked for anything.</p>;
+  if (commands.length === 0) return <p class="empty">No commands in this period.</p>;
   return (
     <Table>
       <thead>
         <tr>
           <th>Command</th>
-          <th class="number">Now</th>
+          <th class="number">Current rate</th>
           <th class="number">Calls</th>
           <th class="number">Failed</th>
-          <th class="number">Half within</th>
-          <th class="number">99 % within</th>
+          <th class="number">p50</th>
+          <th class="number">p99</th>
         </tr>
       </thead>
       <tbody>
@@ -59,11 +66,11 @@ function CommandTable({ view: { commands } }: { readonly view: CommandsView }) {
             <th scope="row">
               <code>{name.toUpperCase().replace('|', ' ')}</code>
             </th>
-            <td class="number">{count(perSecondNow)}/s</td>
-            <td class="number">{whole(calls)}</td>
-            <td class="number">{failed === 0 ? '–' : whole(failed)}</td>
-            <td class="number">{duration(p50)}</td>
-            <td class="number">{duration(p99)}</td>
+            <td class="number">{formatCount(perSecondNow)}/s</td>
+            <td class="number">{formatInteger(calls)}</td>
+            <td class="number">{failed === 0 ? '–' : formatInteger(failed)}</td>
+            <td class="number">{formatDuration(p50)}</td>
+            <td class="number">{formatDuration(p99)}</td>
           </tr>
         ))}
       </tbody>
@@ -71,47 +78,48 @@ function CommandTable({ view: { commands } }: { readonly view: CommandsView }) {
   );
 }
 
-/** What the reader may want to know of the codes that are Talus' own, or that say most. */
-const MEANINGS: Readonly<Record<string, string>> = {
-  UNCERTAIN: 'nobody knows whether it was done',
+/** Explanations of Talus-specific and common error codes. */
+const ERROR_DESCRIPTIONS: Readonly<Record<string, string>> = {
+  UNCERTAIN: 'the command may or may not have been executed',
   CLUSTERDOWN: 'the slot had no leader',
-  TRYAGAIN: 'nothing was done; to be sent again',
+  TRYAGAIN: 'the command was not executed and can be retried',
   MISCONF: 'the disks are nearly full',
-  CROSSSLOT: 'keys of several hash slots, on the cluster port',
-  MOVED: 'shows cluster clients the way; no mistake',
-  WRONGTYPE: 'the key holds another type',
-  NOAUTH: 'no password was given',
+  CROSSSLOT: 'the keys belong to different hash slots (cluster port only)',
+  MOVED: 'a normal redirect for cluster clients',
+  WRONGTYPE: 'the key holds a different type',
+  NOAUTH: 'the client has not authenticated',
   WRONGPASS: 'wrong password',
-  NOPERM: 'the user may not do that',
+  NOPERM: 'the user lacks permission',
 };
 
 function Errors({ errors }: Pick<CommandsView, 'errors'>) {
-  if (errors.length === 0) return <p class="empty">None.</p>;
+  if (errors.length === 0) return <p class="empty">No errors in this period.</p>;
   return (
     <ul class="errors">
       {errors.map(({ code, count: times }) => (
         <li key={code}>
-          <code>{shown(code)}</code> {whole(times)} <small>{MEANINGS[code]}</small>
+          <code>{escapeForDisplay(code)}</code> {formatInteger(times)}{' '}
+          <small>{ERROR_DESCRIPTIONS[code]}</small>
         </li>
       ))}
     </ul>
   );
 }
 
-const SLOW_FIRST = 20;
+const INITIAL_SLOW_ROWS = 20;
 
-function Slow({
+function SlowLog({
   slow,
   overview: { nodes },
 }: {
   readonly slow: readonly SlowRow[];
   readonly overview: Overview;
 }) {
-  const [shownRows, showRows] = useState(SLOW_FIRST);
+  const [rowLimit, setRowLimit] = useState(INITIAL_SLOW_ROWS);
   if (slow.length === 0)
     return (
       <p class="empty">
-        None. <code>slowlog-log-slower-than</code> says what is slow.
+        No slow commands. The threshold is set by <code>slowlog-log-slower-than</code>.
       </p>
     );
   return (
@@ -119,21 +127,21 @@ function Slow({
       <Table>
         <thead>
           <tr>
-            <th>When</th>
-            <th class="number">Took</th>
+            <th>Time</th>
+            <th class="number">Duration</th>
             <th>Node</th>
             <th>Command</th>
             <th>Client</th>
           </tr>
         </thead>
         <tbody>
-          {slow.slice(0, shownRows).map(({ nodeId, atMs, micros, words, address, clientName }, at) => (
+          {slow.slice(0, rowLimit).map(({ nodeId, atMs, micros, words, address, clientName }, at) => (
             <tr key={`${nodeId} ${atMs} ${at}`}>
-              <td>{moment(atMs)}</td>
-              <td class="number">{duration(micros)}</td>
-              <td>{nameOf(nodes, nodeId)}</td>
+              <td>{formatDateTime(atMs)}</td>
+              <td class="number">{formatDuration(micros)}</td>
+              <td>{nodeName(nodes, nodeId)}</td>
               <td class="long">
-                <code>{words.map(word).join(' ')}</code>
+                <code>{words.map(formatArgument).join(' ')}</code>
               </td>
               <td>
                 {address} {clientName}
@@ -142,8 +150,8 @@ function Slow({
           ))}
         </tbody>
       </Table>
-      {slow.length > shownRows && (
-        <button type="button" onClick={() => showRows(slow.length)}>
+      {slow.length > rowLimit && (
+        <button type="button" onClick={() => setRowLimit(slow.length)}>
           Show all {slow.length}
         </button>
       )}

@@ -1,2 +1,2 @@
-/** Style sheets are bundled by being imported. */
+/** Allows importing style sheets, which adds them to the bundle. */
 declare module '*.css';

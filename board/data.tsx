@@ -1,14 +1,14 @@
 /**
- * Looks into keys, read-only, with the user's own password: it stays in this page, and goes with each question to PM, which hands it to a node.
- * What users wrote is shown as text, whatever it is.
+ * The Data page: a read-only key browser. The user's password stays in the page's memory and is sent with each request
+ * to the placement manager (PM), which passes it on to a node. Keys and values are always rendered as plain text.
  */
 import { useState } from 'preact/hooks';
 import type { DataAccess, KeysPage, Overview, ValuePage } from '../src/pm/board/wire.js';
-import { send } from './client.js';
-import { Choice, Panel } from './parts.js';
-import { asBytes, bytes, many, shown, whole } from './words.js';
+import { post } from './client.js';
+import { Panel, Select } from './parts.js';
+import { escapeForDisplay, formatBytes, formatInteger, plural, toByteString } from './words.js';
 
-/** Their values come as figures, and their sizes in bytes. */
+/** Probabilistic types. Their values are shown as statistics, and their sizes in bytes. */
 const SKETCHES = [
   ['MBbloom--', 'Bloom filter'],
   ['MBbloomCF', 'cuckoo filter'],
@@ -31,34 +31,34 @@ export function DataPage({ overview: { tables } }: { readonly overview: Overview
   const [access, setAccess] = useState<DataAccess>({ table: 'default', user: '', password: '' });
   const [pattern, setPattern] = useState('');
   const [type, setType] = useState('');
-  const [found, setFound] = useState<KeysPage>();
-  const [opened, open] = useState<string>();
-  const [trouble, setTrouble] = useState('');
-  const look = async (cursor: string, before: Keys): Promise<void> => {
-    setTrouble('');
+  const [results, setResults] = useState<KeysPage>();
+  const [selectedKey, selectKey] = useState<string>();
+  const [failure, setFailure] = useState('');
+  const loadPage = async (cursor: string, previous: Keys): Promise<void> => {
+    setFailure('');
     try {
-      const request = { ...access, pattern: asBytes(pattern), type, cursor };
-      const page = await send<KeysPage>('keys', request);
-      setFound({ ...page, keys: [...before, ...page.keys] });
+      const request = { ...access, pattern: toByteString(pattern), type, cursor };
+      const page = await post<KeysPage>('keys', request);
+      setResults({ ...page, keys: [...previous, ...page.keys] });
     } catch (error) {
-      setFound(undefined);
-      setTrouble((error as Error).message);
+      setResults(undefined);
+      setFailure((error as Error).message);
     }
   };
-  const begin = (event: SubmitEvent): void => {
+  const search = (event: SubmitEvent): void => {
     event.preventDefault();
-    open(undefined);
-    void look('0', []);
+    selectKey(undefined);
+    void loadPage('0', []);
   };
   const change = (changes: Partial<DataAccess>): void => {
-    setFound(undefined);
-    open(undefined);
+    setResults(undefined);
+    selectKey(undefined);
     setAccess({ ...access, ...changes });
   };
   return (
     <Panel title="Data">
-      <form class="search" onSubmit={begin}>
-        <Choice
+      <form class="search" onSubmit={search}>
+        <Select
           label="Table"
           value={access.table}
           options={tables.map(({ name }) => [name, name])}
@@ -69,7 +69,7 @@ export function DataPage({ overview: { tables } }: { readonly overview: Overview
           <input
             type="password"
             autocomplete="off"
-            placeholder="if it has one"
+            placeholder="if required"
             value={access.password}
             onInput={({ currentTarget }) => change({ password: currentTarget.value })}
           />
@@ -78,14 +78,14 @@ export function DataPage({ overview: { tables } }: { readonly overview: Overview
           User{' '}
           <input
             autocomplete="off"
-            placeholder="its owner"
+            placeholder="table owner"
             size={10}
             value={access.user}
             onInput={({ currentTarget }) => change({ user: currentTarget.value })}
           />
         </label>
         <label>
-          Keys like{' '}
+          Key pattern{' '}
           <input
             placeholder="*"
             autocomplete="off"
@@ -93,20 +93,25 @@ export function DataPage({ overview: { tables } }: { readonly overview: Overview
             onInput={({ currentTarget }) => setPattern(currentTarget.value)}
           />
         </label>
-        <Choice label="Type" value={type} options={TYPES} onChange={setType} />
+        <Select label="Type" value={type} options={TYPES} onChange={setType} />
         <button type="submit" class="main">
           Show keys
         </button>
       </form>
-      {trouble !== '' && (
-        <p class="trouble" role="alert">
-          {trouble}
+      {failure !== '' && (
+        <p class="error" role="alert">
+          {failure}
         </p>
       )}
-      {found && (
+      {results && (
         <div class="data">
-          <KeyList found={found} opened={opened} open={open} more={() => look(found.cursor, found.keys)} />
-          {opened !== undefined && <Value key={opened} access={access} name={opened} />}
+          <KeyList
+            results={results}
+            selectedKey={selectedKey}
+            selectKey={selectKey}
+            loadMore={() => loadPage(results.cursor, results.keys)}
+          />
+          {selectedKey !== undefined && <Value key={selectedKey} access={access} name={selectedKey} />}
         </div>
       )}
     </Panel>
@@ -114,34 +119,36 @@ export function DataPage({ overview: { tables } }: { readonly overview: Overview
 }
 
 interface KeyListProps {
-  readonly found: KeysPage;
-  readonly opened: string | undefined;
-  readonly open: (key: string) => void;
-  readonly more: () => void;
+  readonly results: KeysPage;
+  readonly selectedKey: string | undefined;
+  readonly selectKey: (key: string) => void;
+  readonly loadMore: () => void;
 }
 
-function KeyList({ found: { keys, cursor }, opened, open, more }: KeyListProps) {
+function KeyList({ results: { keys, cursor }, selectedKey, selectKey, loadMore }: KeyListProps) {
   return (
     <div class="key-list">
       <ul aria-label="Keys">
         {keys.map(({ key, type, ttlMs }) => (
           <li key={key}>
-            <button type="button" aria-pressed={key === opened} onClick={() => open(key)}>
-              <code>{shown(key) || '(empty)'}</code>
+            <button type="button" aria-pressed={key === selectedKey} onClick={() => selectKey(key)}>
+              <code>{escapeForDisplay(key) || '(empty)'}</code>
               <small>
                 {type}
-                {ttlMs >= 0 && `, expires in ${whole(ttlMs / 1000)} s`}
+                {ttlMs >= 0 && `, expires in ${formatInteger(ttlMs / 1000)} s`}
               </small>
             </button>
           </li>
         ))}
       </ul>
       {keys.length === 0 && (
-        <p class="empty">{cursor === '0' ? 'No such key.' : 'None among those that were looked at.'}</p>
+        <p class="empty">
+          {cursor === '0' ? 'No matching keys.' : 'No matches among the keys scanned so far.'}
+        </p>
       )}
       {cursor !== '0' && (
-        <button type="button" onClick={more}>
-          Look on
+        <button type="button" onClick={loadMore}>
+          Continue scan
         </button>
       )}
     </div>
@@ -150,37 +157,37 @@ function KeyList({ found: { keys, cursor }, opened, open, more }: KeyListProps) 
 
 function Value({ access, name }: { readonly access: DataAccess; readonly name: string }) {
   const [pages, setPages] = useState<readonly ValuePage[]>([]);
-  const [trouble, setTrouble] = useState('');
-  const [isAsked, setAsked] = useState(false);
-  const look = async (cursor: string): Promise<void> => {
-    setTrouble('');
+  const [failure, setFailure] = useState('');
+  const [isRequested, setRequested] = useState(false);
+  const loadPage = async (cursor: string): Promise<void> => {
+    setFailure('');
     try {
-      const page = await send<ValuePage>('value', { ...access, key: name, cursor });
-      setPages((before) => [...before, page]);
+      const page = await post<ValuePage>('value', { ...access, key: name, cursor });
+      setPages((previous) => [...previous, page]);
     } catch (error) {
-      setTrouble((error as Error).message);
+      setFailure((error as Error).message);
     }
   };
-  if (!isAsked) {
-    setAsked(true);
-    void look('0');
+  if (!isRequested) {
+    setRequested(true);
+    void loadPage('0');
   }
   const last = pages.at(-1);
   return (
     <section class="value" aria-label="Value">
       <h3>
-        <code>{shown(name) || '(empty)'}</code>
+        <code>{escapeForDisplay(name) || '(empty)'}</code>
         {last && <small>{sizeText(last)}</small>}
       </h3>
-      {trouble !== '' && (
-        <p class="trouble" role="alert">
-          {trouble}
+      {failure !== '' && (
+        <p class="error" role="alert">
+          {failure}
         </p>
       )}
       {last && <Rows type={last.type} rows={pages.flatMap(({ rows }) => rows)} />}
       {last && last.cursor !== '' && (
-        <button type="button" onClick={() => look(last.cursor)}>
-          More
+        <button type="button" onClick={() => loadPage(last.cursor)}>
+          Load more
         </button>
       )}
     </section>
@@ -188,13 +195,13 @@ function Value({ access, name }: { readonly access: DataAccess; readonly name: s
 }
 
 function sizeText({ type, size, ttlMs }: ValuePage): string {
-  const expires = ttlMs < 0 ? '' : `, expires in ${whole(ttlMs / 1000)} s`;
+  const expires = ttlMs < 0 ? '' : `, expires in ${formatInteger(ttlMs / 1000)} s`;
   const isInBytes = type === 'string' || SKETCHES.some(([name]) => name === type);
-  return `${type}, ${isInBytes ? bytes(size) : many(size, 'element')}${expires}`;
+  return `${type}, ${isInBytes ? formatBytes(size) : plural(size, 'element')}${expires}`;
 }
 
 function Rows({ type, rows }: { readonly type: string; readonly rows: readonly (readonly string[])[] }) {
-  if (type === 'string') return <pre>{shown(rows.map(([part]) => part).join(''))}</pre>;
+  if (type === 'string') return <pre>{escapeForDisplay(rows.map(([chunk]) => chunk).join(''))}</pre>;
   return (
     <div class="scroll">
       <table>
@@ -203,7 +210,7 @@ function Rows({ type, rows }: { readonly type: string; readonly rows: readonly (
             <tr key={at}>
               {cells.map((cell, column) => (
                 <td key={column} class="long">
-                  <code>{shown(cell)}</code>
+                  <code>{escapeForDisplay(cell)}</code>
                 </td>
               ))}
             </tr>

@@ -1,5 +1,6 @@
 /**
- * Nothing is changed by one press: a dialog says what will happen, asks for what it needs, and then does it, or says why not.
+ * The confirmation dialog that every action goes through. It explains the action, collects its inputs, runs it, and
+ * shows the error if it fails.
  */
 import { useEffect, useRef, useState } from 'preact/hooks';
 
@@ -10,58 +11,58 @@ export interface Field {
   readonly label: string;
   readonly kind?: 'text' | 'password' | 'number';
   readonly value?: string;
-  /** To choose one of. */
+  /** If set, the field is a drop-down list of these options. */
   readonly options?: readonly (readonly [value: string, text: string])[];
   readonly isOptional?: boolean;
 }
 
-/** What an operator may do. */
+/** An operation that the user can run from the dashboard. */
 export interface Action {
   readonly title: string;
-  /** What will happen. */
+  /** Explains what the action does. */
   readonly text: string;
   readonly fields?: readonly Field[];
-  /** On the button. */
-  readonly verb: string;
-  /** Can't be undone: this has to be typed first. */
-  readonly typed?: string;
-  /** How the command line says the same. */
+  /** Label of the submit button. */
+  readonly submitLabel: string;
+  /** For irreversible actions: the text that the user must type to confirm. */
+  readonly confirmText?: string;
+  /** Returns the equivalent CLI command. */
   command(values: Values): string;
-  /** Answers what was done. Rejects with why not. */
+  /** Runs the action and returns a confirmation message. Rejects if the action fails. */
   run(values: Values): Promise<string>;
 }
 
-export type Ask = (action: Action) => void;
+export type OpenDialog = (action: Action) => void;
 
 interface Props {
   readonly action: Action;
-  /** With what was done; undefined: nothing. */
-  readonly onEnd: (done: string | undefined) => void;
+  /** Called with the confirmation message, or with undefined if the dialog was dismissed. */
+  readonly onClose: (message: string | undefined) => void;
 }
 
-export function ActionDialog({ action, onEnd }: Props) {
-  const { title, text, fields = [], verb, typed } = action;
+export function ActionDialog({ action, onClose }: Props) {
+  const { title, text, fields = [], submitLabel, confirmText } = action;
   const dialog = useRef<HTMLDialogElement>(null);
   const [values, setValues] = useState<Values>(() =>
-    Object.fromEntries(fields.map((field) => [field.name, firstOf(field)])),
+    Object.fromEntries(fields.map((field) => [field.name, initialValue(field)])),
   );
   const [isBusy, setBusy] = useState(false);
-  const [trouble, setTrouble] = useState('');
+  const [failure, setFailure] = useState('');
   useEffect(() => dialog.current!.showModal(), []);
   const run = async (event: SubmitEvent): Promise<void> => {
     event.preventDefault();
     setBusy(true);
-    setTrouble('');
+    setFailure('');
     try {
-      onEnd(await action.run(values));
+      onClose(await action.run(values));
     } catch (error) {
-      setTrouble((error as Error).message);
+      setFailure((error as Error).message);
       setBusy(false);
     }
   };
   const change = (name: string, value: string): void => setValues({ ...values, [name]: value });
   return (
-    <dialog ref={dialog} onClose={() => onEnd(undefined)} aria-labelledby="dialog-title">
+    <dialog ref={dialog} onClose={() => onClose(undefined)} aria-labelledby="dialog-title">
       <form onSubmit={run}>
         <h2 id="dialog-title">{title}</h2>
         <p>{text}</p>
@@ -73,34 +74,34 @@ export function ActionDialog({ action, onEnd }: Props) {
             onChange={(value) => change(field.name, value)}
           />
         ))}
-        {typed !== undefined && (
+        {confirmText !== undefined && (
           <label>
-            Type <b>{typed}</b> to go on
+            Type <b>{confirmText}</b> to confirm
             <input
-              value={values.typed ?? ''}
-              onInput={({ currentTarget }) => change('typed', currentTarget.value)}
+              value={values.confirmText ?? ''}
+              onInput={({ currentTarget }) => change('confirmText', currentTarget.value)}
               autocomplete="off"
             />
           </label>
         )}
         <p class="hint">
-          The same as <code>{action.command(values)}</code>
+          CLI equivalent: <code>{action.command(values)}</code>
         </p>
-        {trouble !== '' && (
-          <p class="trouble" role="alert">
-            {trouble}
+        {failure !== '' && (
+          <p class="error" role="alert">
+            {failure}
           </p>
         )}
         <footer>
           <button type="button" onClick={() => dialog.current!.close()}>
-            Leave it
+            Close
           </button>
           <button
             type="submit"
-            class={typed === undefined ? 'main' : 'main grave'}
-            disabled={isBusy || (typed !== undefined && values.typed !== typed)}
+            class={confirmText === undefined ? 'main' : 'main danger'}
+            disabled={isBusy || (confirmText !== undefined && values.confirmText !== confirmText)}
           >
-            {isBusy ? 'Wait…' : verb}
+            {isBusy ? 'Working…' : submitLabel}
           </button>
         </footer>
       </form>
@@ -108,7 +109,7 @@ export function ActionDialog({ action, onEnd }: Props) {
   );
 }
 
-function firstOf({ value, options }: Field): string {
+function initialValue({ value, options }: Field): string {
   return value ?? options?.[0]?.[0] ?? '';
 }
 
@@ -140,8 +141,8 @@ function FieldInput({
       {options === undefined && kind === 'text' && <input autocomplete="off" {...shared} />}
       {options !== undefined && (
         <select id={id} value={value} onChange={({ currentTarget }) => onChange(currentTarget.value)}>
-          {options.map(([one, text]) => (
-            <option key={one} value={one}>
+          {options.map(([option, text]) => (
+            <option key={option} value={option}>
               {text}
             </option>
           ))}

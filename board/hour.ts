@@ -1,40 +1,41 @@
 /**
- * The last hour as the page holds it: PM sends each step once, and the page puts them together.
+ * The browser's copy of the last hour of chart data. The server sends each time step only once, and the browser appends
+ * it.
  */
 import type { Chart } from '../src/pm/board/wire.js';
 
 const STEPS_MAX = 720;
 
-/** `after`: what came next. */
-export function joined(hour: Chart | undefined, after: Chart): Chart {
+/** Appends the steps of `update` to `hour`, and drops the steps that are more than an hour old. */
+export function appendSteps(hour: Chart | undefined, update: Chart): Chart {
   const end = hour === undefined ? -1 : nextStep(hour);
-  // A page that slept for long, or another PM: what it had doesn't fit any more.
-  if (hour === undefined || after.first !== end) return after;
-  const join = (old: readonly number[] = [], more: readonly number[] = []): readonly number[] =>
-    [...old, ...more].slice(-STEPS_MAX);
-  const callsPerSecond = join(hour.callsPerSecond, after.callsPerSecond);
-  const steps = hour.callsPerSecond.length + after.callsPerSecond.length;
-  const busy = Object.entries(after.busy).map(([nodeId, more]) => {
+  // Start over if the steps are not contiguous, for example after a long pause or a change of PM leader.
+  if (hour === undefined || update.first !== end) return update;
+  const append = (old: readonly number[] = [], added: readonly number[] = []): readonly number[] =>
+    [...old, ...added].slice(-STEPS_MAX);
+  const callsPerSecond = append(hour.callsPerSecond, update.callsPerSecond);
+  const steps = hour.callsPerSecond.length + update.callsPerSecond.length;
+  const busy = Object.entries(update.busy).map(([nodeId, added]) => {
     const old = hour.busy[Number(nodeId)] ?? hour.callsPerSecond.map(() => 0);
-    return [nodeId, join(old, more)] as const;
+    return [nodeId, append(old, added)] as const;
   });
   return {
-    ...after,
+    ...update,
     callsPerSecond,
     first: hour.first + steps - callsPerSecond.length,
-    failedPerSecond: join(hour.failedPerSecond, after.failedPerSecond),
-    p50: join(hour.p50, after.p50),
-    p99: join(hour.p99, after.p99),
+    failedPerSecond: append(hour.failedPerSecond, update.failedPerSecond),
+    p50: append(hour.p50, update.p50),
+    p99: append(hour.p99, update.p99),
     busy: Object.fromEntries(busy),
   };
 }
 
-/** The first that isn't there yet. */
+/** Returns the first step that has not been received yet. */
 export function nextStep(hour: Chart | undefined): number {
   return hour === undefined ? 0 : hour.first + hour.callsPerSecond.length;
 }
 
-/** Wall clock of each step's end, in seconds. */
-export function timesOf({ endMs, stepMs, callsPerSecond }: Chart): number[] {
+/** Returns the wall-clock time at the end of each step, in seconds. */
+export function stepTimes({ endMs, stepMs, callsPerSecond }: Chart): number[] {
   return callsPerSecond.map((_, at) => (endMs - (callsPerSecond.length - 1 - at) * stepMs) / 1000);
 }

@@ -1,53 +1,61 @@
 /**
- * Views that stay up to date by themselves: asked again a moment after each answer, not at all while nobody looks at the page.
+ * Polling for dashboard views. The next request is sent a fixed time after each response, and polling pauses while the
+ * browser tab is hidden.
  */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { ask, Refused } from './client.js';
+import { ApiError, get } from './client.js';
 
-export interface Live<View> {
-  /** The last that was heard, also while PM doesn't answer. */
+export interface Polled<View> {
+  /** The most recent response. It is retained while requests fail. */
   readonly view: View | undefined;
-  readonly trouble: Refused | undefined;
-  /** Asks at once. */
+  readonly failure: ApiError | undefined;
+  /** Polls immediately. */
   readonly refresh: () => void;
 }
 
 type Query = Readonly<Record<string, string | number>>;
 
-/** `query` is asked for anew each time; another `key` begins anew. */
-export function useLive<View>(name: string, query: () => Query, everyMs: number, key = name): Live<View> {
+/**
+ * Polls the view `name`. `query` is called before each request. Changing `key` discards the view and restarts polling.
+ */
+export function usePolling<View>(
+  name: string,
+  query: () => Query,
+  intervalMs: number,
+  key = name,
+): Polled<View> {
   const [view, setView] = useState<{ readonly key: string; readonly view: View }>();
-  const [trouble, setTrouble] = useState<Refused>();
+  const [failure, setFailure] = useState<ApiError>();
   const refresh = useRef(() => {});
-  const newest = useRef(query);
-  newest.current = query;
+  const latestQuery = useRef(query);
+  latestQuery.current = query;
   useEffect(() => {
     let timer = 0;
-    let isOver = false;
-    const look = async (): Promise<void> => {
+    let isStopped = false;
+    const poll = async (): Promise<void> => {
       clearTimeout(timer);
       try {
         if (!document.hidden) {
-          const answer = await ask<View>(name, newest.current());
-          if (isOver) return;
-          setView({ key, view: answer });
-          setTrouble(undefined);
+          const result = await get<View>(name, latestQuery.current());
+          if (isStopped) return;
+          setView({ key, view: result });
+          setFailure(undefined);
         }
       } catch (error) {
-        if (!isOver) setTrouble(error instanceof Refused ? error : new Refused(0, String(error)));
+        if (!isStopped) setFailure(error instanceof ApiError ? error : new ApiError(0, String(error)));
       }
       clearTimeout(timer);
-      if (!isOver) timer = window.setTimeout(look, everyMs);
+      if (!isStopped) timer = window.setTimeout(poll, intervalMs);
     };
-    refresh.current = () => void look();
-    const seen = (): void => void (document.hidden || look());
-    document.addEventListener('visibilitychange', seen);
-    void look();
+    refresh.current = () => void poll();
+    const onVisibilityChange = (): void => void (document.hidden || poll());
+    document.addEventListener('visibilitychange', onVisibilityChange);
+    void poll();
     return () => {
-      isOver = true;
+      isStopped = true;
       clearTimeout(timer);
-      document.removeEventListener('visibilitychange', seen);
+      document.removeEventListener('visibilitychange', onVisibilityChange);
     };
-  }, [name, everyMs, key]);
-  return { view: view?.key === key ? view.view : undefined, trouble, refresh: () => refresh.current() };
+  }, [name, intervalMs, key]);
+  return { view: view?.key === key ? view.view : undefined, failure, refresh: () => refresh.current() };
 }

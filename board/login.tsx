@@ -1,20 +1,20 @@
 /**
- * Where the admin API asks for the cluster token, so does the board.
+ * The login form. The dashboard requires the cluster token whenever the admin API does.
  */
 import { useState } from 'preact/hooks';
 import type { SessionView } from '../src/pm/board/wire.js';
-import { send } from './client.js';
+import { post } from './client.js';
 
-export function Login({ session, onIn }: { readonly session: SessionView; readonly onIn: () => void }) {
+export function Login({ session, onLogin }: { readonly session: SessionView; readonly onLogin: () => void }) {
   const [clusterToken, setToken] = useState('');
-  const [trouble, setTrouble] = useState(session.trouble);
+  const [failure, setFailure] = useState(session.trouble);
   const logIn = async (event: SubmitEvent): Promise<void> => {
     event.preventDefault();
     try {
-      await send('login', { clusterToken });
-      onIn();
+      await post('login', { clusterToken });
+      onLogin();
     } catch (error) {
-      setTrouble((error as Error).message);
+      setFailure((error as Error).message);
     }
   };
   return (
@@ -31,11 +31,11 @@ export function Login({ session, onIn }: { readonly session: SessionView; readon
         />
       </label>
       <p class="hint">
-        What <code>cluster-token-file</code> holds.
+        The contents of the file named by <code>cluster-token-file</code>.
       </p>
-      {trouble !== '' && (
-        <p class="trouble" role="alert">
-          {trouble}
+      {failure !== '' && (
+        <p class="error" role="alert">
+          {failure}
         </p>
       )}
       <button type="submit" class="main">

@@ -1,40 +1,40 @@
 /**
- * What runs and what ran, and what an operator may do: to nodes, to tables, to all.
+ * The Operations page: running and finished operations, and the actions on nodes, tables and the cluster.
  */
 import { useState } from 'preact/hooks';
 import type { NodeRow, Overview, TableRow } from '../src/pm/board/wire.js';
 import { activate, cancel, drain, rebalance, remove, replace } from './actions.js';
-import type { Action, Ask } from './dialog.js';
+import type { Action, OpenDialog } from './dialog.js';
 import { NodeState } from './overview.js';
 import { Operation, Panel, Table } from './parts.js';
 import { createTable, dropOldPassword, dropTable, setPassword, setReplicas } from './table-actions.js';
-import { many, whole } from './words.js';
+import { formatInteger, plural } from './words.js';
 
 interface Props {
   readonly overview: Overview;
-  readonly act: Ask;
+  readonly openDialog: OpenDialog;
 }
 
-export function OperationsPage({ overview, act }: Props) {
+export function OperationsPage({ overview, openDialog }: Props) {
   const running = overview.operations.filter(({ state }) => state === 'running');
-  const ended = overview.operations.filter(({ state }) => state !== 'running');
+  const finished = overview.operations.filter(({ state }) => state !== 'running');
   return (
     <>
-      <Panel title="Running" aside={<Rebalance act={act} />}>
-        {running.length === 0 && <p class="empty">Nothing is being moved.</p>}
+      <Panel title="Running" aside={<Rebalance openDialog={openDialog} />}>
+        {running.length === 0 && <p class="empty">No operations are running.</p>}
         {running.map((operation) => (
           <Operation key={operation.id} operation={operation}>
-            <Do action={() => cancel(operation)} act={act}>
+            <ActionButton action={() => cancel(operation)} openDialog={openDialog}>
               Cancel…
-            </Do>
+            </ActionButton>
           </Operation>
         ))}
       </Panel>
-      <Nodes nodes={overview.nodes} act={act} />
-      <Tables tables={overview.tables} act={act} />
-      <Panel title="Ended">
-        {ended.length === 0 && <p class="empty">Nothing yet.</p>}
-        {ended.map((operation) => (
+      <Nodes nodes={overview.nodes} openDialog={openDialog} />
+      <Tables tables={overview.tables} openDialog={openDialog} />
+      <Panel title="Finished">
+        {finished.length === 0 && <p class="empty">No finished operations.</p>}
+        {finished.map((operation) => (
           <Operation key={operation.id} operation={operation} />
         ))}
       </Panel>
@@ -42,46 +42,52 @@ export function OperationsPage({ overview, act }: Props) {
   );
 }
 
-function Do({
+function ActionButton({
   action,
-  act,
+  openDialog,
   children,
 }: {
   readonly action: () => Action;
-  readonly act: Ask;
+  readonly openDialog: OpenDialog;
   readonly children: string;
 }) {
   return (
-    <button type="button" onClick={() => act(action())}>
+    <button type="button" onClick={() => openDialog(action())}>
       {children}
     </button>
   );
 }
 
-/** PM is asked first what it would move. */
-function Rebalance({ act }: { readonly act: Ask }) {
-  const [said, say] = useState('');
-  const look = async (): Promise<void> => {
-    say('');
+/** The Rebalance button. It runs a dry run before it opens the dialog. */
+function Rebalance({ openDialog }: { readonly openDialog: OpenDialog }) {
+  const [message, setMessage] = useState('');
+  const planRebalance = async (): Promise<void> => {
+    setMessage('');
     try {
       const action = await rebalance();
-      if (action === undefined) say('Copies are spread evenly already.');
-      else act(action);
+      if (action === undefined) setMessage('Replicas are already balanced.');
+      else openDialog(action);
     } catch (error) {
-      say((error as Error).message);
+      setMessage((error as Error).message);
     }
   };
   return (
     <span>
-      <small role="status">{said}</small>{' '}
-      <button type="button" onClick={look}>
+      <small role="status">{message}</small>{' '}
+      <button type="button" onClick={planRebalance}>
         Rebalance…
       </button>
     </span>
   );
 }
 
-function Nodes({ nodes, act }: { readonly nodes: readonly NodeRow[]; readonly act: Ask }) {
+function Nodes({
+  nodes,
+  openDialog,
+}: {
+  readonly nodes: readonly NodeRow[];
+  readonly openDialog: OpenDialog;
+}) {
   return (
     <Panel title="Nodes">
       <Table>
@@ -89,7 +95,7 @@ function Nodes({ nodes, act }: { readonly nodes: readonly NodeRow[]; readonly ac
           <tr>
             <th>Node</th>
             <th>State</th>
-            <th class="number">Copies</th>
+            <th class="number">Replicas</th>
             <th />
           </tr>
         </thead>
@@ -105,24 +111,24 @@ function Nodes({ nodes, act }: { readonly nodes: readonly NodeRow[]; readonly ac
               <td class="number">{node.copies}</td>
               <td class="actions">
                 {node.state === 'up' && (
-                  <Do action={() => drain(node)} act={act}>
+                  <ActionButton action={() => drain(node)} openDialog={openDialog}>
                     Drain…
-                  </Do>
+                  </ActionButton>
                 )}
                 {node.state === 'draining' && (
-                  <Do action={() => activate(node)} act={act}>
+                  <ActionButton action={() => activate(node)} openDialog={openDialog}>
                     Activate…
-                  </Do>
+                  </ActionButton>
                 )}
                 {node.copies > 0 && (
-                  <Do action={() => replace(node, nodes)} act={act}>
+                  <ActionButton action={() => replace(node, nodes)} openDialog={openDialog}>
                     Replace…
-                  </Do>
+                  </ActionButton>
                 )}
                 {node.state === 'down' && (
-                  <Do action={() => remove(node)} act={act}>
+                  <ActionButton action={() => remove(node)} openDialog={openDialog}>
                     Remove…
-                  </Do>
+                  </ActionButton>
                 )}
               </td>
             </tr>
@@ -133,13 +139,19 @@ function Nodes({ nodes, act }: { readonly nodes: readonly NodeRow[]; readonly ac
   );
 }
 
-const PASSWORDS = ['none: open', 'one', 'two'] as const;
+const PASSWORD_LABELS = ['none', 'set', 'set (old one still valid)'] as const;
 
-function Tables({ tables, act }: { readonly tables: readonly TableRow[]; readonly act: Ask }) {
+function Tables({
+  tables,
+  openDialog,
+}: {
+  readonly tables: readonly TableRow[];
+  readonly openDialog: OpenDialog;
+}) {
   const create = (
-    <Do action={createTable} act={act}>
-      Create a table…
-    </Do>
+    <ActionButton action={createTable} openDialog={openDialog}>
+      Create table…
+    </ActionButton>
   );
   return (
     <Panel title="Tables" aside={create}>
@@ -160,32 +172,32 @@ function Tables({ tables, act }: { readonly tables: readonly TableRow[]; readonl
             <tr key={table.name}>
               <th scope="row">
                 {table.name}
-                {table.changing > 0 && <small>{many(table.changing, 'slot gets', 'slots get')} copies</small>}
+                {table.changing > 0 && <small>adding replicas to {plural(table.changing, 'slot')}</small>}
               </th>
-              <td class="number">{whole(table.slots)}</td>
+              <td class="number">{formatInteger(table.slots)}</td>
               <td class="number">
                 {table.replicas}
                 {table.replicasWanted > table.replicas && ` of ${table.replicasWanted}`}
               </td>
-              <td class="number">{whole(table.keys)}</td>
+              <td class="number">{formatInteger(table.keys)}</td>
               <td>{table.mode}</td>
-              <td>{PASSWORDS[table.passwords]}</td>
+              <td>{PASSWORD_LABELS[table.passwords]}</td>
               <td class="actions">
-                <Do action={() => setReplicas(table)} act={act}>
+                <ActionButton action={() => setReplicas(table)} openDialog={openDialog}>
                   Replicas…
-                </Do>
-                <Do action={() => setPassword(table)} act={act}>
+                </ActionButton>
+                <ActionButton action={() => setPassword(table)} openDialog={openDialog}>
                   Password…
-                </Do>
+                </ActionButton>
                 {table.passwords === 2 && (
-                  <Do action={() => dropOldPassword(table)} act={act}>
-                    Drop the old one…
-                  </Do>
+                  <ActionButton action={() => dropOldPassword(table)} openDialog={openDialog}>
+                    Drop old password…
+                  </ActionButton>
                 )}
                 {table.name !== 'default' && (
-                  <Do action={() => dropTable(table)} act={act}>
+                  <ActionButton action={() => dropTable(table)} openDialog={openDialog}>
                     Drop…
-                  </Do>
+                  </ActionButton>
                 )}
               </td>
             </tr>

@@ -1,53 +1,63 @@
 /**
- * The first page: is everything all right, which machine is the busiest, and what is the cluster doing now.
+ * The Overview page: cluster health, current load, the state of each node, and charts of the last hour.
  */
 import type { Chart, NodeRow, Overview } from '../src/pm/board/wire.js';
-import { LineChart, Spark } from './chart.js';
+import { LineChart, Sparkline } from './chart.js';
 import { Meter, Operation, Panel, Table } from './parts.js';
-import { bytes, count, day, duration, many, share, whole } from './words.js';
+import {
+  formatBytes,
+  formatCount,
+  formatDate,
+  formatDuration,
+  formatInteger,
+  formatPercent,
+  plural,
+} from './words.js';
 
 export function OverviewPage({ overview, hour }: { readonly overview: Overview; readonly hour: Chart }) {
   const { now, nodes } = overview;
-  const busiest = busiestOf(nodes);
+  const busiest = findBusiest(nodes);
   return (
     <>
-      <Verdict overview={overview} />
-      <section class="tiles" aria-label="Now">
-        <Tile name="Commands" value={`${count(now.callsPerSecond)}/s`}>
-          {now.failedPerSecond > 0 ? `${count(now.failedPerSecond)}/s answered with an error` : 'no errors'}
+      <HealthSummary overview={overview} />
+      <section class="tiles" aria-label="Current load">
+        <Tile name="Commands" value={`${formatCount(now.callsPerSecond)}/s`}>
+          {now.failedPerSecond > 0 ? `${formatCount(now.failedPerSecond)} errors/s` : 'no errors'}
         </Tile>
-        <Tile name="Latency" value={duration(now.p50)}>
-          {now.p99 > 0 ? `half are faster, 99 % within ${duration(now.p99)}` : 'no commands'}
+        <Tile name="Latency (p50)" value={formatDuration(now.p50)}>
+          {now.p99 > 0 ? `p99: ${formatDuration(now.p99)}` : 'no commands'}
         </Tile>
         <Tile name="Busiest node" value={busiest?.name ?? '–'}>
-          {busiest?.now === undefined ? 'all rest' : `at work ${share(busiest.now.busy)} of the time`}
+          {busiest?.now === undefined
+            ? 'all nodes are idle'
+            : `${formatPercent(busiest.now.busy)} utilization`}
         </Tile>
-        <Tile name="Clients" value={whole(now.clients)}>
-          {many(nodes.filter((node) => node.state !== 'down').length, 'node')} up
+        <Tile name="Clients" value={formatInteger(now.clients)}>
+          {plural(nodes.filter((node) => node.state !== 'down').length, 'node')} up
         </Tile>
       </section>
-      <Doing overview={overview} />
+      <CurrentActivity overview={overview} />
       <Panel title="Nodes">
         <NodeTable nodes={nodes} busiest={busiest} hour={hour} />
       </Panel>
       <div class="pair">
         <LineChart
-          title="Commands a second"
+          title="Commands/s"
           hour={hour}
-          show={count}
+          format={formatCount}
           lines={[
-            { name: 'answered', values: hour.callsPerSecond, color: '--blue' },
-            { name: 'with an error', values: hour.failedPerSecond, color: '--orange', dash: [5, 3] },
+            { name: 'Total', values: hour.callsPerSecond, color: '--blue' },
+            { name: 'Errors', values: hour.failedPerSecond, color: '--orange', dash: [5, 3] },
           ]}
         />
         <LineChart
           title="Latency"
           hour={hour}
-          show={duration}
+          format={formatDuration}
           isLogarithmic
           lines={[
-            { name: 'half within', values: hour.p50, color: '--blue' },
-            { name: '99 % within', values: hour.p99, color: '--orange', dash: [5, 3] },
+            { name: 'p50', values: hour.p50, color: '--blue' },
+            { name: 'p99', values: hour.p99, color: '--orange', dash: [5, 3] },
           ]}
         />
       </div>
@@ -55,11 +65,11 @@ export function OverviewPage({ overview, hour }: { readonly overview: Overview; 
   );
 }
 
-function Verdict({ overview: { risks, nodes, tables } }: { readonly overview: Overview }) {
+function HealthSummary({ overview: { risks, nodes, tables } }: { readonly overview: Overview }) {
   if (risks.length > 0)
     return (
-      <section class="verdict risk" aria-label="At risk" role="alert">
-        <h1>At risk</h1>
+      <section class="health risk" aria-label="Warnings" role="alert">
+        <h1>Cluster needs attention</h1>
         <ul>
           {risks.map(({ text }) => (
             <li key={text}>{text}</li>
@@ -69,10 +79,11 @@ function Verdict({ overview: { risks, nodes, tables } }: { readonly overview: Ov
     );
   const slots = tables.reduce((sum, table) => sum + table.slots, 0);
   return (
-    <section class="verdict" aria-label="State">
-      <h1>All is well</h1>
+    <section class="health" aria-label="State">
+      <h1>Cluster is healthy</h1>
       <p>
-        {many(nodes.length, 'node')}, {many(slots, 'slot')}: each has a leader and all its copies.
+        {plural(nodes.length, 'node')}, {plural(slots, 'slot')}. Every slot has a leader and is fully
+        replicated.
       </p>
     </section>
   );
@@ -96,23 +107,23 @@ function Tile({
   );
 }
 
-function Doing({ overview: { now, operations, tables } }: { readonly overview: Overview }) {
+function CurrentActivity({ overview: { now, operations, tables } }: { readonly overview: Overview }) {
   const running = operations.filter(({ state }) => state === 'running');
   const changing = tables.filter((table) => table.changing > 0);
   return (
-    <Panel title="Doing now">
+    <Panel title="Current activity">
       <p>
         {now.commands.length === 0
-          ? 'No client asks for anything.'
+          ? 'No client traffic.'
           : now.commands.map(({ name, perSecond }) => (
               <span class="command" key={name}>
-                <code>{name.toUpperCase().replace('|', ' ')}</code> {count(perSecond)}/s
+                <code>{name.toUpperCase().replace('|', ' ')}</code> {formatCount(perSecond)}/s
               </span>
             ))}
       </p>
       {changing.map(({ name, changing: slots }) => (
         <p key={name}>
-          {many(slots, 'slot')} of table {name} {slots === 1 ? 'gets' : 'get'} another copy.
+          Adding replicas to {plural(slots, 'slot')} of table {name}.
         </p>
       ))}
       {running.map((operation) => (
@@ -122,10 +133,12 @@ function Doing({ overview: { now, operations, tables } }: { readonly overview: O
   );
 }
 
-/** One that is at work for less than a hundredth of the time isn't busy. */
-function busiestOf(nodes: readonly NodeRow[]): NodeRow | undefined {
-  const byWork = nodes.filter(({ now }) => (now?.busy ?? 0) >= 10).sort((a, b) => b.now!.busy - a.now!.busy);
-  return byWork[0];
+/** Returns the node with the highest utilization, ignoring nodes below 1%. */
+function findBusiest(nodes: readonly NodeRow[]): NodeRow | undefined {
+  const byUtilization = nodes
+    .filter(({ now }) => (now?.busy ?? 0) >= 10)
+    .sort((a, b) => b.now!.busy - a.now!.busy);
+  return byUtilization[0];
 }
 
 function NodeTable({
@@ -143,11 +156,11 @@ function NodeTable({
         <tr>
           <th>Node</th>
           <th>State</th>
-          <th>At work</th>
+          <th>Utilization</th>
           <th>Last hour</th>
           <th class="number">Commands</th>
-          <th class="number">Leads</th>
-          <th class="number">Copies</th>
+          <th class="number">Leaders</th>
+          <th class="number">Replicas</th>
           <th class="number">Memory</th>
           <th>Disk used</th>
         </tr>
@@ -157,24 +170,24 @@ function NodeTable({
           <tr key={node.nodeId} class={node.state}>
             <th scope="row">
               {node.name} {node === busiest && <span class="badge">busiest</span>}
-              <small>{factsOf(node)}</small>
+              <small>{describeNode(node)}</small>
             </th>
             <td>
               <NodeState node={node} />
             </td>
-            <td>{node.now ? <Meter value={node.now.busy} text={share(node.now.busy)} /> : '–'}</td>
+            <td>{node.now ? <Meter value={node.now.busy} text={formatPercent(node.now.busy)} /> : '–'}</td>
             <td>
-              <Spark
+              <Sparkline
                 values={hour.busy[node.nodeId] ?? []}
-                most={1000}
-                label={`${node.name} at work, last hour`}
+                max={1000}
+                label={`${node.name} utilization, last hour`}
               />
             </td>
-            <td class="number">{node.now ? `${count(node.now.callsPerSecond)}/s` : '–'}</td>
+            <td class="number">{node.now ? `${formatCount(node.now.callsPerSecond)}/s` : '–'}</td>
             <td class="number">{node.leads}</td>
             <td class="number">{node.copies}</td>
-            <td class="number">{node.now ? bytes(node.now.memoryBytes) : '–'}</td>
-            <td>{node.now && <Disk free={node.now.diskFreeBytes} all={node.now.diskBytes} />}</td>
+            <td class="number">{node.now ? formatBytes(node.now.memoryBytes) : '–'}</td>
+            <td>{node.now && <Disk free={node.now.diskFreeBytes} total={node.now.diskBytes} />}</td>
           </tr>
         ))}
       </tbody>
@@ -182,30 +195,30 @@ function NodeTable({
   );
 }
 
-function factsOf({ nodeId, address, zone, machine, version, certificateEndsMs }: NodeRow): string {
-  const facts = [
+function describeNode({ nodeId, address, zone, machine, version, certificateEndsMs }: NodeRow): string {
+  const details = [
     ...[`node ${nodeId}`, address, zone && `zone ${zone}`, machine, version && `version ${version}`],
-    certificateEndsMs > 0 && `certificate until ${day(certificateEndsMs)}`,
+    certificateEndsMs > 0 && `certificate expires ${formatDate(certificateEndsMs)}`,
   ];
-  return facts.filter(Boolean).join(' · ');
+  return details.filter(Boolean).join(' · ');
 }
 
-function Disk({ free, all }: { readonly free: number; readonly all: number }) {
-  if (all === 0) return <>–</>;
-  const used = ((all - free) * 1000) / all;
-  return <Meter value={used} text={`${share(used)}, ${bytes(free)} free`} />;
+function Disk({ free, total }: { readonly free: number; readonly total: number }) {
+  if (total === 0) return <>–</>;
+  const used = ((total - free) * 1000) / total;
+  return <Meter value={used} text={`${formatPercent(used)}, ${formatBytes(free)} free`} />;
 }
 
 export function NodeState({ node: { state, now } }: { readonly node: NodeRow }) {
-  const waits = now?.waitsFor ?? '';
+  const notReadyReason = now?.waitsFor ?? '';
   if (state === 'down') return <span class="state bad">✕ down</span>;
-  if (state === 'disconnected') return <span class="state bad">✕ no session with PM</span>;
+  if (state === 'disconnected') return <span class="state bad">✕ disconnected from PM</span>;
   if (state === 'draining') return <span class="state change">→ draining</span>;
-  return waits === '' ? (
+  return notReadyReason === '' ? (
     <span class="state">✓ up</span>
   ) : (
-    <span class="state change" title={waits}>
-      … not ready<small>{waits}</small>
+    <span class="state change" title={notReadyReason}>
+      … not ready<small>{notReadyReason}</small>
     </span>
   );
 }

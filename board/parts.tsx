@@ -1,10 +1,10 @@
 /**
- * Small parts that several views share.
+ * Small UI components that several pages share.
  */
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { OperationRow } from '../src/pm/board/wire.js';
-import { many, moment } from './words.js';
+import { formatDateTime, plural } from './words.js';
 
 export function Panel({
   title,
@@ -26,7 +26,10 @@ export function Panel({
   );
 }
 
-/** On a phone each row is a card, whose figures bear the names of their columns (board.css). */
+/**
+ * A responsive table. On a phone, each row becomes a card whose cells are labeled with their column names (see
+ * board.css).
+ */
 export function Table({ children }: { readonly children: ComponentChildren }) {
   const table = useRef<HTMLTableElement>(null);
   useLayoutEffect(() => {
@@ -44,13 +47,13 @@ export function Table({ children }: { readonly children: ComponentChildren }) {
   );
 }
 
-/** From here on there is little left. */
-const FULL = 850;
+/** A meter is highlighted at or above this value, in thousandths. */
+const HIGH_THRESHOLD = 850;
 
-/** `value`: in thousandths, as a bar beside its text. */
+/** A bar with a text label. `value` is in thousandths. */
 export function Meter({ value, text }: { readonly value: number; readonly text: string }) {
   return (
-    <span class={value >= FULL ? 'meter full' : 'meter'}>
+    <span class={value >= HIGH_THRESHOLD ? 'meter full' : 'meter'}>
       <span class="bar" aria-hidden="true">
         <i style={{ width: `${Math.min(100, value / 10)}%` }} />
       </span>
@@ -74,14 +77,14 @@ export function Operation({
       <span>
         <b>{text}</b>
         <small>
-          operation {id}, begun {moment(startedAtMs)}
-          {!isRunning && `, ${state} ${moment(endedAtMs)}`}
+          operation {id}, started {formatDateTime(startedAtMs)}
+          {!isRunning && `, ${state} ${formatDateTime(endedAtMs)}`}
         </small>
       </span>
       {isRunning && (
         <span class="progress">
           <progress max={Math.max(1, copies)} value={done} aria-label={text} />
-          {done} of {many(copies, 'copy', 'copies')} moved{estimate(done, copiesLeft, startedAtMs)}
+          {done} of {plural(copies, 'replica')} moved{formatTimeLeft(done, copiesLeft, startedAtMs)}
         </span>
       )}
       {children}
@@ -89,13 +92,13 @@ export function Operation({
   );
 }
 
-function estimate(done: number, left: number, startedAtMs: number): string {
+function formatTimeLeft(done: number, left: number, startedAtMs: number): string {
   if (done === 0 || left === 0) return '';
   const seconds = Math.round(((Date.now() - startedAtMs) / 1000) * (left / done));
   return `, about ${seconds < 90 ? `${seconds} s` : `${Math.round(seconds / 60)} min`} left`;
 }
 
-export function Choice<Value extends string | number>({
+export function Select<Value extends string | number>({
   label,
   value,
   options,
@@ -113,8 +116,8 @@ export function Choice<Value extends string | number>({
         value={value}
         onChange={({ currentTarget }) => onChange(options[currentTarget.selectedIndex]![0])}
       >
-        {options.map(([one, text]) => (
-          <option key={one} value={one}>
+        {options.map(([option, text]) => (
+          <option key={option} value={option}>
             {text}
           </option>
         ))}

@@ -1,122 +1,125 @@
 /**
- * A node's copies of a table's slots, a square each, all nodes in the same order: filled where it leads, and by their shape where something is
- * not as it should be. Drawn, because a table may have thousands.
+ * The slot map: one square per slot of a table, showing the state of a node's replica. All nodes use the same slot
+ * order. Leaders are filled, and abnormal states have their own shapes. The map is drawn on a canvas because a table
+ * may have thousands of slots.
  */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { CopyRow, SlotRow } from '../src/pm/board/wire.js';
 import { useTheme } from './theme.js';
-import { many } from './words.js';
+import { plural } from './words.js';
 
-export interface NodeCopies {
+export interface SlotMapProps {
   readonly nodeId: number;
   readonly name: string;
   readonly slots: readonly SlotRow[];
 }
 
-type Drawing = CanvasRenderingContext2D;
+type Context = CanvasRenderingContext2D;
 
 const GAP = 2;
 
-/** Large enough for their numbers while there are few. */
-function sizeOf(slots: number): number {
+/** Returns the size of a square in pixels. With few slots, squares are large enough to show the slot number. */
+function squareSize(slots: number): number {
   return slots <= 64 ? 22 : slots <= 512 ? 12 : slots <= 4096 ? 8 : 5;
 }
 
-export function SlotMap({ nodeId, name, slots }: NodeCopies) {
+export function SlotMap({ nodeId, name, slots }: SlotMapProps) {
   const canvas = useRef<HTMLCanvasElement>(null);
   const theme = useTheme();
-  const [pointed, setPointed] = useState<number>();
+  const [hovered, setHovered] = useState<number>();
   const [width, setWidth] = useState(0);
-  const size = sizeOf(slots.length) + GAP;
+  const size = squareSize(slots.length) + GAP;
   const columns = Math.max(1, Math.min(slots.length, Math.floor(width / size)));
   const rows = Math.ceil(slots.length / columns);
   useEffect(() => {
-    const place = canvas.current!.parentElement!;
-    const sized = new ResizeObserver(() => setWidth(place.clientWidth));
-    sized.observe(place);
-    return () => sized.disconnect();
+    const container = canvas.current!.parentElement!;
+    const observer = new ResizeObserver(() => setWidth(container.clientWidth));
+    observer.observe(container);
+    return () => observer.disconnect();
   }, []);
-  // Another theme has other colours.
+  // Redraw when the theme changes, because the colors differ.
   useEffect(() => {
-    const drawing = sharp(canvas.current!, columns * size, rows * size);
-    const colors = colorsOf(canvas.current!);
+    const context = createContext(canvas.current!, columns * size, rows * size);
+    const colors = readThemeColors(canvas.current!);
     slots.forEach((slot, at) => {
-      const copy = slot.copies.find((one) => one.nodeId === nodeId);
+      const replica = slot.copies.find((candidate) => candidate.nodeId === nodeId);
       const [x, y] = [(at % columns) * size, Math.floor(at / columns) * size];
-      drawCopy(
-        drawing,
+      drawReplica(
+        context,
         colors,
         { x, y, size: size - GAP, number: at, isLeader: slot.leader === nodeId },
-        copy,
+        replica,
       );
     });
   }, [slots, columns, size, theme]);
-  const point = ({ offsetX, offsetY }: MouseEvent): void => {
+  const onMouseMove = ({ offsetX, offsetY }: MouseEvent): void => {
     const slot = Math.floor(offsetY / size) * columns + Math.floor(offsetX / size);
-    setPointed(slot < slots.length ? slot : undefined);
+    setHovered(slot < slots.length ? slot : undefined);
   };
-  const leads = slots.filter(({ leader }) => leader === nodeId).length;
-  const copies = slots.filter((slot) => slot.copies.some((copy) => copy.nodeId === nodeId)).length;
-  const summary = `leads ${leads}, has ${many(copies, 'copy', 'copies')}`;
+  const leaderCount = slots.filter(({ leader }) => leader === nodeId).length;
+  const replicaCount = slots.filter((slot) =>
+    slot.copies.some((replica) => replica.nodeId === nodeId),
+  ).length;
+  const summary = `${plural(leaderCount, 'leader')}, ${plural(replicaCount, 'replica')}`;
   return (
     <div class="slot-map">
       <h3>
         {name}{' '}
         <small>
-          {pointed === undefined ? summary : `slot ${pointed}: ${copyText(slots[pointed], nodeId)}`}
+          {hovered === undefined ? summary : `slot ${hovered}: ${describeReplica(slots[hovered], nodeId)}`}
         </small>
       </h3>
       <div>
         <canvas
           ref={canvas}
           role="img"
-          aria-label={`${name} ${summary}`}
-          onMouseMove={point}
-          onMouseLeave={() => setPointed(undefined)}
+          aria-label={`${name}: ${summary}`}
+          onMouseMove={onMouseMove}
+          onMouseLeave={() => setHovered(undefined)}
         />
       </div>
     </div>
   );
 }
 
-function copyText(slot: SlotRow | undefined, nodeId: number): string {
-  const copy = slot?.copies.find((one) => one.nodeId === nodeId);
-  if (slot === undefined || copy === undefined) return 'no copy here';
-  if (slot.leader === nodeId) return 'leads it';
-  return `${stateText(copy)}${copy.lag > 0 ? `, ${many(copy.lag, 'entry', 'entries')} behind` : ''}`;
+function describeReplica(slot: SlotRow | undefined, nodeId: number): string {
+  const replica = slot?.copies.find((candidate) => candidate.nodeId === nodeId);
+  if (slot === undefined || replica === undefined) return 'no replica on this node';
+  if (slot.leader === nodeId) return 'leader';
+  return `${stateLabel(replica)}${replica.lag > 0 ? `, ${plural(replica.lag, 'entry', 'entries')} behind` : ''}`;
 }
 
-export function stateText({ state }: CopyRow): string {
+export function stateLabel({ state }: CopyRow): string {
   return {
-    here: 'follows',
-    coming: 'gets its copy',
-    leaving: 'gives its copy away',
-    missing: 'is down',
-    damaged: 'has a damaged copy',
-    unreachable: 'is unreachable from the leader',
-    lagging: 'lags behind the leader',
+    here: 'follower',
+    coming: 'being added',
+    leaving: 'being removed',
+    missing: 'node down',
+    damaged: 'corrupt',
+    unreachable: 'unreachable from the leader',
+    lagging: 'lagging',
   }[state];
 }
 
-/** A drawing whose units are CSS pixels, sharp on any screen. */
-export function sharp(canvas: HTMLCanvasElement, width: number, height: number): Drawing {
+/** Resizes the canvas and returns a context that is scaled to CSS pixels, so that it is sharp on high-DPI screens. */
+export function createContext(canvas: HTMLCanvasElement, width: number, height: number): Context {
   const scale = window.devicePixelRatio;
   canvas.width = Math.ceil(width * scale);
   canvas.height = Math.ceil(height * scale);
   canvas.style.width = `${width}px`;
   canvas.style.height = `${height}px`;
-  const drawing = canvas.getContext('2d')!;
-  drawing.scale(scale, scale);
-  return drawing;
+  const context = canvas.getContext('2d')!;
+  context.scale(scale, scale);
+  return context;
 }
 
 interface Colors {
   readonly [name: string]: string;
 }
 
-export function colorsOf(element: HTMLElement): Colors {
+export function readThemeColors(element: HTMLElement): Colors {
   const style = getComputedStyle(element);
-  const names = ['blue', 'soft', 'line', 'text', 'paper', 'ground', 'orange', 'red', 'dim'];
+  const names = ['blue', 'soft', 'line', 'text', 'surface', 'background', 'orange', 'red', 'dim'];
   return Object.fromEntries(names.map((name) => [name, style.getPropertyValue(`--${name}`)]));
 }
 
@@ -128,53 +131,53 @@ interface Cell {
   readonly isLeader: boolean;
 }
 
-function drawCopy(drawing: Drawing, colors: Colors, cell: Cell, copy: CopyRow | undefined): void {
+function drawReplica(context: Context, colors: Colors, cell: Cell, replica: CopyRow | undefined): void {
   const { x, y, size, isLeader } = cell;
-  drawing.lineWidth = size > 10 ? 2 : 1;
-  if (copy === undefined) {
-    drawing.strokeStyle = colors.line!;
-    drawing.strokeRect(x + 1, y + 1, size - 2, size - 2);
-  } else if (copy.state === 'here') {
-    drawing.fillStyle = isLeader ? colors.blue! : colors.soft!;
-    drawing.fillRect(x, y, size, size);
-    // Behind the leader: a corner is missing.
-    if (copy.lag > 0 && !isLeader) corner(drawing, colors.orange!, cell);
-  } else if (copy.state === 'coming' || copy.state === 'leaving') {
-    drawing.strokeStyle = colors.orange!;
-    drawing.strokeRect(x + 1, y + 1, size - 2, size - 2);
-    // Filled from below while it comes, from above while it goes.
-    drawing.fillStyle = colors.orange!;
-    drawing.fillRect(x, copy.state === 'coming' ? y + size / 2 : y, size, size / 2);
+  context.lineWidth = size > 10 ? 2 : 1;
+  if (replica === undefined) {
+    context.strokeStyle = colors.line!;
+    context.strokeRect(x + 1, y + 1, size - 2, size - 2);
+  } else if (replica.state === 'here') {
+    context.fillStyle = isLeader ? colors.blue! : colors.soft!;
+    context.fillRect(x, y, size, size);
+    // Mark a corner if the follower is behind the leader.
+    if (replica.lag > 0 && !isLeader) drawCorner(context, colors.orange!, cell);
+  } else if (replica.state === 'coming' || replica.state === 'leaving') {
+    context.strokeStyle = colors.orange!;
+    context.strokeRect(x + 1, y + 1, size - 2, size - 2);
+    // Fill the bottom half while the replica is being added, and the top half while it is being removed.
+    context.fillStyle = colors.orange!;
+    context.fillRect(x, replica.state === 'coming' ? y + size / 2 : y, size, size / 2);
   } else {
-    cross(drawing, colors.red!, cell);
+    drawCross(context, colors.red!, cell);
   }
-  if (size >= 20) number(drawing, isLeader ? colors.paper! : colors.text!, cell);
+  if (size >= 20) drawSlotNumber(context, isLeader ? colors.surface! : colors.text!, cell);
 }
 
-function corner(drawing: Drawing, color: string, { x, y, size }: Cell): void {
-  drawing.fillStyle = color;
-  drawing.beginPath();
-  drawing.moveTo(x + size, y);
-  drawing.lineTo(x + size, y + size / 2);
-  drawing.lineTo(x + size / 2, y);
-  drawing.fill();
+function drawCorner(context: Context, color: string, { x, y, size }: Cell): void {
+  context.fillStyle = color;
+  context.beginPath();
+  context.moveTo(x + size, y);
+  context.lineTo(x + size, y + size / 2);
+  context.lineTo(x + size / 2, y);
+  context.fill();
 }
 
-function cross(drawing: Drawing, color: string, { x, y, size }: Cell): void {
-  drawing.strokeStyle = color;
-  drawing.strokeRect(x + 1, y + 1, size - 2, size - 2);
-  drawing.beginPath();
-  drawing.moveTo(x + 1, y + 1);
-  drawing.lineTo(x + size - 1, y + size - 1);
-  drawing.moveTo(x + size - 1, y + 1);
-  drawing.lineTo(x + 1, y + size - 1);
-  drawing.stroke();
+function drawCross(context: Context, color: string, { x, y, size }: Cell): void {
+  context.strokeStyle = color;
+  context.strokeRect(x + 1, y + 1, size - 2, size - 2);
+  context.beginPath();
+  context.moveTo(x + 1, y + 1);
+  context.lineTo(x + size - 1, y + size - 1);
+  context.moveTo(x + size - 1, y + 1);
+  context.lineTo(x + 1, y + size - 1);
+  context.stroke();
 }
 
-function number(drawing: Drawing, color: string, cell: Cell): void {
-  drawing.fillStyle = color;
-  drawing.font = '10px system-ui, sans-serif';
-  drawing.textAlign = 'center';
-  drawing.textBaseline = 'middle';
-  drawing.fillText(`${cell.number}`, cell.x + cell.size / 2, cell.y + cell.size / 2 + 0.5);
+function drawSlotNumber(context: Context, color: string, cell: Cell): void {
+  context.fillStyle = color;
+  context.font = '10px system-ui, sans-serif';
+  context.textAlign = 'center';
+  context.textBaseline = 'middle';
+  context.fillText(`${cell.number}`, cell.x + cell.size / 2, cell.y + cell.size / 2 + 0.5);
 }

@@ -1,55 +1,70 @@
 /**
- * Where a table's slots are: leaders and copies by node and zone, what is on its way, load over time, hot keys; and each slot in words.
+ * The Slots page: a table's leaders and replicas by node and zone, its load over time, its hot keys, and a list of its
+ * slots.
  */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { HeatView, NodeRow, Overview, SlotRow, SlotsView } from '../src/pm/board/wire.js';
-import { leadElsewhere, moveCopy } from './actions.js';
-import type { Ask } from './dialog.js';
+import { moveReplica, transferLeader } from './actions.js';
+import type { OpenDialog } from './dialog.js';
 import { HeatMap } from './heat-map.js';
-import { useLive } from './live.js';
-import { Choice, Panel, Table } from './parts.js';
-import { SlotMap, stateText } from './slot-map.js';
-import { bytes, many, share, shown, whole } from './words.js';
+import { usePolling } from './live.js';
+import { Panel, Select, Table } from './parts.js';
+import { SlotMap, stateLabel } from './slot-map.js';
+import { escapeForDisplay, formatBytes, formatInteger, formatPercent, plural } from './words.js';
 
-const SLOTS_MS = 2000;
-/** A slot takes some hundred bytes: thousands of them are asked for less often. */
-const SLOT_MS = 1;
-/** Steps of the heat map are half a minute long. */
-const HEAT_MS = 10_000;
-const ROWS_SHOWN = 64;
-const HOT_KEYS_SHOWN = 20;
+const POLL_INTERVAL_MS_MIN = 2000;
+/** Polling interval per slot. Each slot adds a few hundred bytes, so large tables are polled less often. */
+const POLL_MS_PER_SLOT = 1;
+/** The heat map is polled less often, because each of its steps is 30 seconds long. */
+const HEAT_POLL_INTERVAL_MS = 10_000;
+const ROWS_PER_PAGE = 64;
+const HOT_KEYS_MAX = 20;
 
-export function SlotsPage({ overview, act }: { readonly overview: Overview; readonly act: Ask }) {
+export function SlotsPage({
+  overview,
+  openDialog,
+}: {
+  readonly overview: Overview;
+  readonly openDialog: OpenDialog;
+}) {
   const { tables, nodes } = overview;
-  const [chosen, choose] = useState('default');
-  const table = tables.find(({ name }) => name === chosen) ?? tables[0];
-  if (table === undefined) return <p class="empty">There is no table yet.</p>;
+  const [selected, setSelected] = useState('default');
+  const table = tables.find(({ name }) => name === selected) ?? tables[0];
+  if (table === undefined) return <p class="empty">No tables yet.</p>;
   const options = tables.map(({ name }) => [name, name] as const);
-  const chooser = <Choice label="Table" value={table.name} options={options} onChange={choose} />;
-  return <TableSlots table={table.name} count={table.slots} nodes={nodes} chooser={chooser} act={act} />;
+  const selector = <Select label="Table" value={table.name} options={options} onChange={setSelected} />;
+  return (
+    <TableSlots
+      table={table.name}
+      count={table.slots}
+      nodes={nodes}
+      selector={selector}
+      openDialog={openDialog}
+    />
+  );
 }
 
 interface TableSlotsProps {
   readonly table: string;
   readonly count: number;
   readonly nodes: readonly NodeRow[];
-  readonly chooser: VNode;
-  readonly act: Ask;
+  readonly selector: VNode;
+  readonly openDialog: OpenDialog;
 }
 
-function TableSlots({ table, count, nodes, chooser, act }: TableSlotsProps) {
-  const slots = useLive<SlotsView>(
+function TableSlots({ table, count, nodes, selector, openDialog }: TableSlotsProps) {
+  const slots = usePolling<SlotsView>(
     'slots',
     () => ({ table }),
-    Math.max(SLOTS_MS, count * SLOT_MS),
+    Math.max(POLL_INTERVAL_MS_MIN, count * POLL_MS_PER_SLOT),
     `slots ${table}`,
   );
-  const heat = useLive<HeatView>('heat', () => ({ table }), HEAT_MS, `heat ${table}`);
+  const heat = usePolling<HeatView>('heat', () => ({ table }), HEAT_POLL_INTERVAL_MS, `heat ${table}`);
   return (
     <>
-      <Panel title="Leaders and copies" aside={chooser}>
-        {slots.trouble && <p class="trouble">{slots.trouble.message}</p>}
+      <Panel title="Leaders and replicas" aside={selector}>
+        {slots.failure && <p class="error">{slots.failure.message}</p>}
         {slots.view && <Zones nodes={nodes} slots={slots.view.slots} />}
         <Legend />
       </Panel>
@@ -57,7 +72,9 @@ function TableSlots({ table, count, nodes, chooser, act }: TableSlotsProps) {
       <Panel title="Hot keys">
         <HotKeys view={slots.view} nodes={nodes} />
       </Panel>
-      {slots.view && <SlotTable key={table} table={table} slots={slots.view.slots} nodes={nodes} act={act} />}
+      {slots.view && (
+        <SlotTable key={table} table={table} slots={slots.view.slots} nodes={nodes} openDialog={openDialog} />
+      )}
     </>
   );
 }
@@ -68,7 +85,7 @@ function Zones({ nodes, slots }: { readonly nodes: readonly NodeRow[]; readonly 
     <>
       {zones.map((zone) => (
         <div class="zone" key={zone}>
-          {zones.length > 1 && <h3>{zone === '' ? 'without a zone' : `zone ${zone}`}</h3>}
+          {zones.length > 1 && <h3>{zone === '' ? 'No zone' : `Zone ${zone}`}</h3>}
           {nodes
             .filter((node) => node.zone === zone)
             .map(({ nodeId, name }) => (
@@ -84,22 +101,22 @@ function Legend() {
   return (
     <ul class="legend" aria-label="Legend">
       <li>
-        <i class="leads" /> leads
+        <i class="leads" /> leader
       </li>
       <li>
-        <i class="here" /> follows
+        <i class="here" /> follower
       </li>
       <li>
-        <i class="behind" /> follows, behind
+        <i class="behind" /> follower, behind the leader
       </li>
       <li>
-        <i class="coming" /> copy comes
+        <i class="coming" /> being added
       </li>
       <li>
-        <i class="leaving" /> copy goes
+        <i class="leaving" /> being removed
       </li>
       <li>
-        <i class="missing">✕</i> down or damaged
+        <i class="missing">✕</i> down or corrupt
       </li>
     </ul>
   );
@@ -115,22 +132,23 @@ function HotKeys({
   if (view === undefined || view.hotKeys.length === 0)
     return (
       <p class="hint">
-        No node looks for them. <code>HOTKEYS START METRICS 1 CPU</code>, sent to a node, makes it count those
-        of the slots that it leads.
+        No hot keys reported. Send <code>HOTKEYS START METRICS 1 CPU</code> to a node to track the hot keys of
+        the slots that it leads.
       </p>
     );
   return (
     <ol class="keys">
-      {view.hotKeys.slice(0, HOT_KEYS_SHOWN).map(({ nodeId, key, perMille }) => (
+      {view.hotKeys.slice(0, HOT_KEYS_MAX).map(({ nodeId, key, perMille }) => (
         <li key={`${nodeId} ${key}`}>
-          <code>{shown(key)}</code> {share(perMille)} <small>of {nameOf(nodes, nodeId)}'s work</small>
+          <code>{escapeForDisplay(key)}</code> {formatPercent(perMille)}{' '}
+          <small>of the load on {nodeName(nodes, nodeId)}</small>
         </li>
       ))}
     </ol>
   );
 }
 
-export function nameOf(nodes: readonly NodeRow[], nodeId: number): string {
+export function nodeName(nodes: readonly NodeRow[], nodeId: number): string {
   return nodes.find((node) => node.nodeId === nodeId)?.name ?? `node ${nodeId}`;
 }
 
@@ -138,52 +156,62 @@ interface SlotTableProps {
   readonly table: string;
   readonly slots: readonly SlotRow[];
   readonly nodes: readonly NodeRow[];
-  readonly act: Ask;
+  readonly openDialog: OpenDialog;
 }
 
-function SlotTable({ table, slots, nodes, act }: SlotTableProps) {
+function SlotTable({ table, slots, nodes, openDialog }: SlotTableProps) {
   const [first, setFirst] = useState(0);
-  const pages = Array.from({ length: Math.ceil(slots.length / ROWS_SHOWN) }, (_, page) => page * ROWS_SHOWN);
-  const chooser = pages.length > 1 && (
-    <Choice
+  const pages = Array.from(
+    { length: Math.ceil(slots.length / ROWS_PER_PAGE) },
+    (_, page) => page * ROWS_PER_PAGE,
+  );
+  const selector = pages.length > 1 && (
+    <Select
       label="Slots"
       value={first}
-      options={pages.map((from) => [from, `${from} to ${Math.min(from + ROWS_SHOWN, slots.length) - 1}`])}
+      options={pages.map((from) => [from, `${from} to ${Math.min(from + ROWS_PER_PAGE, slots.length) - 1}`])}
       onChange={setFirst}
     />
   );
   return (
-    <Panel title={`Slots of table ${table}`} aside={chooser}>
+    <Panel title={`Slots of table ${table}`} aside={selector}>
       <Table>
         <thead>
           <tr>
             <th class="number">Slot</th>
             <th>Leader</th>
-            <th>Copies</th>
+            <th>Followers</th>
             <th class="number">Keys</th>
-            <th class="number">On disk</th>
+            <th class="number">Size on disk</th>
             <th />
           </tr>
         </thead>
         <tbody>
-          {slots.slice(first, first + ROWS_SHOWN).map((slot, at) => (
+          {slots.slice(first, first + ROWS_PER_PAGE).map((slot, at) => (
             <tr key={first + at}>
               <th scope="row" class="number">
                 {first + at}
               </th>
               <td>
-                {slot.leader === 0 ? <span class="state bad">✕ nobody</span> : nameOf(nodes, slot.leader)}
+                {slot.leader === 0 ? (
+                  <span class="state bad">✕ no leader</span>
+                ) : (
+                  nodeName(nodes, slot.leader)
+                )}
                 {slot.full && <small> {slot.full}</small>}
               </td>
-              <td>{copiesText(slot, nodes)}</td>
-              <td class="number">{whole(slot.keys)}</td>
-              <td class="number">{slot.bytes === 0 ? '–' : bytes(slot.bytes)}</td>
+              <td>{describeFollowers(slot, nodes)}</td>
+              <td class="number">{formatInteger(slot.keys)}</td>
+              <td class="number">{slot.bytes === 0 ? '–' : formatBytes(slot.bytes)}</td>
               <td class="actions">
-                <button type="button" onClick={() => act(leadElsewhere(table, first + at, slot, nodes))}>
-                  Lead elsewhere…
+                <button
+                  type="button"
+                  onClick={() => openDialog(transferLeader(table, first + at, slot, nodes))}
+                >
+                  Transfer leader…
                 </button>
-                <button type="button" onClick={() => act(moveCopy(table, first + at, slot, nodes))}>
-                  Move a copy…
+                <button type="button" onClick={() => openDialog(moveReplica(table, first + at, slot, nodes))}>
+                  Move replica…
                 </button>
               </td>
             </tr>
@@ -194,12 +222,12 @@ function SlotTable({ table, slots, nodes, act }: SlotTableProps) {
   );
 }
 
-/** Followers, and whatever is not as it should be. */
-function copiesText({ leader, copies }: SlotRow, nodes: readonly NodeRow[]): string {
+/** Describes the slot's followers, and its leader too if the leader is in an abnormal state. */
+function describeFollowers({ leader, copies }: SlotRow, nodes: readonly NodeRow[]): string {
   const others = copies.filter(({ nodeId, state }) => nodeId !== leader || state !== 'here');
-  const texts = others.map((copy) => {
-    const lag = copy.lag > 0 ? ` (${many(copy.lag, 'entry', 'entries')} behind)` : '';
-    return `${nameOf(nodes, copy.nodeId)}${copy.state === 'here' ? '' : ` ${stateText(copy)}`}${lag}`;
+  const texts = others.map((replica) => {
+    const lag = replica.lag > 0 ? ` (${plural(replica.lag, 'entry', 'entries')} behind)` : '';
+    return `${nodeName(nodes, replica.nodeId)}${replica.state === 'here' ? '' : ` (${stateLabel(replica)})`}${lag}`;
   });
-  return texts.length === 0 ? 'no other' : texts.join(', ');
+  return texts.length === 0 ? 'none' : texts.join(', ');
 }

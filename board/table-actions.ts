@@ -1,44 +1,44 @@
 /**
- * What operators may do to tables. Passwords go to PM with the request, and are kept by neither side of it.
+ * Dashboard actions on tables. Passwords are sent with the request, and are never stored in plain text.
  */
 import type { TableRow } from '../src/pm/board/wire.js';
-import { send } from './client.js';
+import { post } from './client.js';
 import type { Action, Field, Values } from './dialog.js';
 
 const REPLICAS: Field['options'] = ['1', '3', '5', '7'].map((number) => [number, number]);
 
 export function createTable(): Action {
   return {
-    title: 'Create a table',
-    text: 'A keyspace of its own. Clients open it with AUTH and its name, or with SELECT where it has no password.',
+    title: 'Create table',
+    text: 'A table is an independent keyspace. Clients access it by sending AUTH with the table name, or SELECT if it has no password.',
     fields: [
       { name: 'name', label: 'Name' },
-      { name: 'slots', label: 'Slots at least', kind: 'number', value: '1' },
-      { name: 'replicas', label: 'Replicas', options: [['0', 'as the nodes allow'], ...REPLICAS!] },
+      { name: 'slots', label: 'Slots (minimum)', kind: 'number', value: '1' },
+      { name: 'replicas', label: 'Replicas', options: [['0', 'Automatic'], ...REPLICAS!] },
       {
         name: 'mode',
-        label: 'A write is answered',
+        label: 'Acknowledge writes',
         options: [
-          ['QUORUM', 'when a majority has it on disk'],
-          ['ASYNC', 'sooner; a failover may lose the last ones'],
+          ['QUORUM', 'After a majority has synced them (quorum)'],
+          ['ASYNC', 'Early; a failover may lose writes (async)'],
         ],
       },
       ...passwordFields(true),
     ],
-    verb: 'Create it',
+    submitLabel: 'Create',
     command: ({ name, slots, mode }) =>
       `talus table create ${name} --slots ${slots} --mode ${mode!.toLowerCase()}`,
     run: async (values) => {
       const { name, slots, replicas, mode } = values;
-      const password = passwordOf(values);
-      await send('do/CreateTable', {
+      const password = confirmedPassword(values);
+      await post('do/CreateTable', {
         name,
         slots: Number(slots),
         replicas: Number(replicas),
         mode: `TABLE_MODE_${mode}`,
         password,
       });
-      return `Table ${name} is created`;
+      return `Created table ${name}`;
     },
   };
 }
@@ -46,13 +46,13 @@ export function createTable(): Action {
 export function setReplicas({ name, replicasWanted }: TableRow): Action {
   return {
     title: `Replicas of table ${name}`,
-    text: 'Each slot gets so many copies, while clients work, or as many as there are machines until others come.',
+    text: 'Changes the number of replicas of each slot, without downtime. If there are too few hosts, the missing replicas are added when more hosts join.',
     fields: [{ name: 'replicas', label: 'Replicas', value: `${replicasWanted}`, options: REPLICAS! }],
-    verb: 'Change it',
+    submitLabel: 'Apply',
     command: (values) => `talus table replicas ${name} ${values.replicas}`,
     run: async (values) => {
-      await send('do/UpdateTable', { name, replicas: Number(values.replicas) });
-      return `The slots of table ${name} change to ${values.replicas} replicas`;
+      await post('do/UpdateTable', { name, replicas: Number(values.replicas) });
+      return `Changing the replica count of table ${name} to ${values.replicas}`;
     },
   };
 }
@@ -60,13 +60,13 @@ export function setReplicas({ name, replicasWanted }: TableRow): Action {
 export function setPassword({ name }: TableRow): Action {
   return {
     title: `Password of table ${name}`,
-    text: 'The password before stays valid until it is dropped, and connections that are there stay.',
+    text: 'The previous password remains valid until you drop it. Existing connections stay open.',
     fields: passwordFields(false),
-    verb: 'Set it',
+    submitLabel: 'Set password',
     command: () => `talus table password ${name} --password-prompt`,
     run: async (values) => {
-      await send('do/SetTablePassword', { name, password: passwordOf(values) });
-      return `Table ${name} has the new password`;
+      await post('do/SetTablePassword', { name, password: confirmedPassword(values) });
+      return `Set the password of table ${name}`;
     },
   };
 }
@@ -74,12 +74,12 @@ export function setPassword({ name }: TableRow): Action {
 export function dropOldPassword({ name }: TableRow): Action {
   return {
     title: `Old password of table ${name}`,
-    text: 'Only the newest password is valid from then on: clients that still come with the one before are refused.',
-    verb: 'Drop the old password',
+    text: 'Only the newest password remains valid. Clients that authenticate with the old password will be rejected.',
+    submitLabel: 'Drop old password',
     command: () => `talus table password ${name} --drop-old`,
     run: async () => {
-      await send('do/SetTablePassword', { name, dropOld: true });
-      return `Only the newest password of table ${name} is valid`;
+      await post('do/SetTablePassword', { name, dropOld: true });
+      return `Dropped the old password of table ${name}`;
     },
   };
 }
@@ -87,13 +87,13 @@ export function dropOldPassword({ name }: TableRow): Action {
 export function dropTable({ name }: TableRow): Action {
   return {
     title: `Drop table ${name}`,
-    text: 'The table and all its data are gone for good, on every node.',
-    verb: `Drop ${name}`,
-    typed: name,
+    text: 'Permanently deletes the table and all its data from every node.',
+    submitLabel: `Drop ${name}`,
+    confirmText: name,
     command: () => `talus table drop ${name} --yes`,
     run: async () => {
-      await send('do/DropTable', { name });
-      return `Table ${name} is dropped`;
+      await post('do/DropTable', { name });
+      return `Dropped table ${name}`;
     },
   };
 }
@@ -102,15 +102,15 @@ function passwordFields(isOptional: boolean): readonly Field[] {
   return [
     {
       name: 'password',
-      label: isOptional ? 'Password (none: open to all)' : 'New password',
+      label: isOptional ? 'Password (leave empty for no authentication)' : 'New password',
       kind: 'password',
       isOptional,
     },
-    { name: 'again', label: 'Again', kind: 'password', isOptional },
+    { name: 'repeated', label: 'Confirm password', kind: 'password', isOptional },
   ];
 }
 
-function passwordOf({ password = '', again }: Values): string {
-  if (password !== again) throw new Error('the two passwords differ');
+function confirmedPassword({ password = '', repeated }: Values): string {
+  if (password !== repeated) throw new Error('the passwords do not match');
   return password;
 }

@@ -1,5 +1,5 @@
 /**
- * Dark or light, as the system has it: what is drawn on canvases has to be drawn anew when that changes.
+ * Tracks the system's color scheme, so that canvases can be redrawn when it changes.
  */
 import { useEffect, useState } from 'preact/hooks';
 
@@ -9,9 +9,9 @@ export function useTheme(): 'dark' | 'light' {
   const [isDark, setDark] = useState(() => matchMedia(DARK).matches);
   useEffect(() => {
     const media = matchMedia(DARK);
-    const changed = (): void => setDark(media.matches);
-    media.addEventListener('change', changed);
-    return () => media.removeEventListener('change', changed);
+    const onChange = (): void => setDark(media.matches);
+    media.addEventListener('change', onChange);
+    return () => media.removeEventListener('change', onChange);
   }, []);
   return isDark ? 'dark' : 'light';
 }

@@ -1,93 +1,94 @@
 /**
- * Numbers, times and bytes as people read them.
+ * Formats numbers, times and user data for display.
  */
 
-/** 3 figures: `0.4`, `12`, `1,230`, `45.6k`. */
-export function count(value: number): string {
-  if (value >= 1e9) return `${digits(value / 1e9)}G`;
-  if (value >= 1e6) return `${digits(value / 1e6)}M`;
-  if (value >= 1e4) return `${digits(value / 1e3)}k`;
-  return value > 0 && value < 10 && !Number.isInteger(value) ? value.toFixed(1) : whole(value);
+/** Formats a count with about three significant digits: `0.4`, `12`, `1,230`, `46k`. */
+export function formatCount(value: number): string {
+  if (value >= 1e9) return `${formatDigits(value / 1e9)}G`;
+  if (value >= 1e6) return `${formatDigits(value / 1e6)}M`;
+  if (value >= 1e4) return `${formatDigits(value / 1e3)}k`;
+  return value > 0 && value < 10 && !Number.isInteger(value) ? value.toFixed(1) : formatInteger(value);
 }
 
-export function whole(value: number): string {
+export function formatInteger(value: number): string {
   return Math.round(value).toLocaleString('en');
 }
 
-export function bytes(value: number): string {
+export function formatBytes(value: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
   const unit = value < 1 ? 0 : Math.min(units.length - 1, Math.floor(Math.log2(value) / 10));
-  return `${digits(value / 2 ** (10 * unit))} ${units[unit]}`;
+  return `${formatDigits(value / 2 ** (10 * unit))} ${units[unit]}`;
 }
 
-/** Of microseconds. */
-export function duration(micros: number): string {
+/** Formats a duration given in microseconds. */
+export function formatDuration(micros: number): string {
   if (micros === 0) return '–';
   if (micros < 1000) return `${Math.round(micros)} µs`;
-  if (micros < 1e6) return `${digits(micros / 1000)} ms`;
-  return `${digits(micros / 1e6)} s`;
+  if (micros < 1e6) return `${formatDigits(micros / 1000)} ms`;
+  return `${formatDigits(micros / 1e6)} s`;
 }
 
-/** Thousandths as percent. */
-export function share(perMille: number): string {
-  return `${Math.round(perMille / 10)} %`;
+/** Formats thousandths as a percentage. */
+export function formatPercent(perMille: number): string {
+  return `${Math.round(perMille / 10)}%`;
 }
 
-export function clock(atMs: number): string {
+export function formatTime(atMs: number): string {
   return new Date(atMs).toLocaleTimeString('en-GB');
 }
 
-export function moment(atMs: number): string {
-  return `${day(atMs)} ${clock(atMs)}`;
+export function formatDateTime(atMs: number): string {
+  return `${formatDate(atMs)} ${formatTime(atMs)}`;
 }
 
-export function day(atMs: number): string {
+export function formatDate(atMs: number): string {
   const date = new Date(atMs);
   const pad = (value: number): string => `${value}`.padStart(2, '0');
   return `${date.getFullYear()}-${pad(date.getMonth() + 1)}-${pad(date.getDate())}`;
 }
 
-export function many(number: number, one: string, more = `${one}s`): string {
-  return `${whole(number)} ${number === 1 ? one : more}`;
+export function plural(number: number, singular: string, pluralForm = `${singular}s`): string {
+  return `${formatInteger(number)} ${number === 1 ? singular : pluralForm}`;
 }
 
-function digits(value: number): string {
-  return value < 10 ? value.toFixed(1).replace(/\.0$/, '') : whole(value);
+function formatDigits(value: number): string {
+  return value < 10 ? value.toFixed(1).replace(/\.0$/, '') : formatInteger(value);
 }
 
 const ESCAPES: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t', '\\': '\\\\' };
 
 /**
- * Bytes that users wrote (one character each) as one line of text: UTF-8 where it is, and everything that can't be seen, or would change
- * how the rest looks, by its number.
+ * Formats user data (a Latin-1 string with one character per byte) as one line of text. Valid UTF-8 is decoded.
+ * Characters that are invisible or would affect the surrounding text are escaped.
  */
-export function shown(text: string): string {
+export function escapeForDisplay(text: string): string {
   try {
-    const decoded = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytesOf(text));
+    const decoded = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(toBytes(text));
     return decoded.replace(
       /[\p{C}\p{Zl}\p{Zp}\\]/gu,
-      (one) => ESCAPES[one] ?? (one < '\x80' ? hex(one) : `\\u{${one.codePointAt(0)!.toString(16)}}`),
+      (char) =>
+        ESCAPES[char] ?? (char < '\x80' ? hexEscape(char) : `\\u{${char.codePointAt(0)!.toString(16)}}`),
     );
   } catch {
-    return text.replace(/[^\x20-\x5b\x5d-\x7e]/g, (one) => ESCAPES[one] ?? hex(one));
+    return text.replace(/[^\x20-\x5b\x5d-\x7e]/g, (char) => ESCAPES[char] ?? hexEscape(char));
   }
 }
 
-/** One of several words in a line. */
-export function word(text: string): string {
-  const all = shown(text);
-  return all === '' || /[ "']/.test(all) ? `"${all.replaceAll('"', '\\"')}"` : all;
+/** Formats one argument of a command, with quotes if it needs them. */
+export function formatArgument(text: string): string {
+  const escaped = escapeForDisplay(text);
+  return escaped === '' || /[ "']/.test(escaped) ? `"${escaped.replaceAll('"', '\\"')}"` : escaped;
 }
 
-/** What somebody typed, one character a byte. */
-export function asBytes(typed: string): string {
-  return Array.from(new TextEncoder().encode(typed), (byte) => String.fromCharCode(byte)).join('');
+/** Encodes user input as UTF-8, and returns it as a string with one character per byte. */
+export function toByteString(input: string): string {
+  return Array.from(new TextEncoder().encode(input), (byte) => String.fromCharCode(byte)).join('');
 }
 
-function bytesOf(text: string): Uint8Array<ArrayBuffer> {
-  return Uint8Array.from(text, (one) => one.charCodeAt(0));
+function toBytes(text: string): Uint8Array<ArrayBuffer> {
+  return Uint8Array.from(text, (char) => char.charCodeAt(0));
 }
 
-function hex(one: string): string {
-  return `\\x${one.charCodeAt(0).toString(16).padStart(2, '0')}`;
+function hexEscape(char: string): string {
+  return `\\x${char.charCodeAt(0).toString(16).padStart(2, '0')}`;
 }

@@ -63,37 +63,37 @@ test('a copy moves, a node is emptied and one is killed, and the page tells of e
 
   const slot = page.getByRole('region', { name: 'Slots of table default' }).getByRole('row').nth(1);
   const before = await slot.innerText();
-  await slot.getByRole('button', { name: 'Move a copy…' }).click();
+  await slot.getByRole('button', { name: 'Move replica…' }).click();
   const target = await page.getByLabel('To').innerText();
   const name = /^\S+/.exec(target.trim())![0];
   assert.ok(!before.includes(name), 'only nodes without a copy are offered');
-  await page.getByRole('button', { name: 'Move the copy' }).click();
+  await page.getByRole('button', { name: 'Move replica', exact: true }).click();
   await slot.getByText(name).waitFor({ timeout: MOVES_MS_MAX });
 
   await page.getByRole('link', { name: 'Operations' }).click();
   await page
-    .getByRole('region', { name: 'Ended' })
+    .getByRole('region', { name: 'Finished' })
     .getByText('move slot 0')
     .waitFor({ timeout: MOVES_MS_MAX });
   const node = page.getByRole('region', { name: 'Nodes' }).getByRole('row', { name: 'node-2' });
   await node.getByRole('button', { name: 'Drain…' }).click();
   await page.getByRole('button', { name: 'Drain node-2' }).click();
   await page
-    .getByRole('region', { name: 'Ended' })
+    .getByRole('region', { name: 'Finished' })
     .getByText('empty node')
     .waitFor({ timeout: MOVES_MS_MAX });
   await node.getByText('draining').waitFor();
 
   await page.getByRole('link', { name: 'Overview' }).click();
-  await page.getByRole('heading', { name: 'All is well' }).waitFor();
+  await page.getByRole('heading', { name: 'Cluster is healthy' }).waitFor();
   signal(cluster.pidOf('node-3'), 'SIGKILL');
   await page
-    .getByRole('alert', { name: 'At risk' })
+    .getByRole('alert', { name: 'Warnings' })
     .getByText(/node-3 \(\d\) is down/)
     .first()
     .waitFor();
   cluster.startAgain('node-3');
-  await page.getByRole('heading', { name: 'All is well' }).waitFor();
+  await page.getByRole('heading', { name: 'Cluster is healthy' }).waitFor();
   assert.deepEqual(troubles, []);
   await page.close();
 });

@@ -33,12 +33,12 @@ after(async () => {
 
 test('the first screen says that all is well, and what clients ask for', { skip }, async () => {
   const page = await openBoard(browser, url, troubles);
-  await page.getByRole('heading', { name: 'All is well' }).waitFor();
+  await page.getByRole('heading', { name: 'Cluster is healthy' }).waitFor();
   await page.getByText('3 nodes, 4 slots').waitFor();
   await page.getByText(`version ${packageVersion()}`).first().waitFor();
   const client = await cluster.connect();
   const asking = setInterval(() => void client.call('SET', 'greeting', 'hello'), 20);
-  await page.getByRole('region', { name: 'Doing now' }).getByText('SET').waitFor();
+  await page.getByRole('region', { name: 'Current activity' }).getByText('SET').waitFor();
   clearInterval(asking);
   client.close();
   await page.close();
@@ -71,7 +71,7 @@ test('keys and values are text, whatever they hold', { skip }, async () => {
   assert.ok((await value.innerText()).includes(SHOWN.lastBytes));
   await page.getByRole('list', { name: 'Keys' }).getByText('profile').click();
   await value.getByText('Zoë \\u{202e}gnp.exe').waitFor();
-  assert.equal(await page.title(), 'Talus');
+  assert.equal(await page.title(), 'Talus Dashboard');
   await page.close();
 });
 
@@ -80,18 +80,18 @@ test('a button asks before it does anything, and then does what the command line
 }, async () => {
   const page = await openBoard(browser, `${url}#operations`, troubles);
   const tables = page.getByRole('region', { name: 'Tables' });
-  await tables.getByRole('button', { name: 'Create a table…' }).click();
+  await tables.getByRole('button', { name: 'Create table…' }).click();
   await page.getByLabel('Name').fill('orders');
   await page.getByLabel('Slots').fill('2');
   await page.getByText('talus table create orders --slots 2').waitFor();
-  await page.getByRole('button', { name: 'Create it' }).click();
+  await page.getByRole('button', { name: 'Create', exact: true }).click();
   const row = tables.getByRole('row', { name: 'orders' });
   await row.getByRole('button', { name: 'Drop…' }).click();
   const drop = page.getByRole('button', { name: 'Drop orders' });
   assert.ok(await drop.isDisabled(), 'its name has to be typed first');
-  await page.getByRole('button', { name: 'Leave it' }).click();
+  await page.getByRole('button', { name: 'Close' }).click();
   await row.getByRole('button', { name: 'Drop…' }).click();
-  await page.getByLabel('Type orders to go on').fill('orders');
+  await page.getByLabel('Type orders to confirm').fill('orders');
   await drop.click();
   await row.waitFor({ state: 'detached' });
   await page.close();
