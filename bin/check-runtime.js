@@ -4,13 +4,13 @@ const { engines } = require('../package.json');
 
 const SERVER_COMMANDS = ['start', 'node', 'pm', 'init', 'join'];
 
-/** Returns why the command line `words` cannot run here, or undefined if it can. */
-function unsupportedRuntime(version, platform, words) {
-  const oldest = engines.node.replace('>=', '');
-  if (version.localeCompare(oldest, 'en', { numeric: true }) < 0)
-    return `Node.js ${oldest} or later is required, but this is Node.js ${version} (${process.execPath})`;
-  const hasSubcommand = ['node', 'pm'].includes(words[0]) && /^[a-z]/.test(words[1] || '');
-  const startsServer = SERVER_COMMANDS.includes(words[0]) && !hasSubcommand && !words.includes('--help');
+/** Returns the reason why the command line `args` cannot run on this runtime, or undefined if it can. */
+function unsupportedRuntime(version, platform, args) {
+  const minimumVersion = engines.node.replace('>=', '');
+  if (version.localeCompare(minimumVersion, 'en', { numeric: true }) < 0)
+    return `Node.js ${minimumVersion} or later is required, but this is Node.js ${version} (${process.execPath})`;
+  const hasSubcommand = ['node', 'pm'].includes(args[0]) && /^[a-z]/.test(args[1] || '');
+  const startsServer = SERVER_COMMANDS.includes(args[0]) && !hasSubcommand && !args.includes('--help');
   if (platform === 'win32' && startsServer) return 'servers do not run on Windows; use WSL 2 or a container';
   return undefined;
 }

@@ -1,6 +1,9 @@
-// Builds a checkout. npm runs this script after `npm ci`, before `npm pack`, when it installs from a git address, and for `npm start`.
-// A checkout without development dependencies borrows the build tools, in the versions of package-lock.json. A fresh clone first gets its
-// runtime dependencies, because the compiler needs their types. A failed build removes dist/, so that nothing incomplete is run or packed.
+// Builds a checkout. npm runs this script after `npm ci`, before `npm pack`, when it installs from a git URL, and for
+// `npm start`.
+//
+// If the development dependencies are not installed, the build tools are installed in a temporary directory, at the
+// versions in package-lock.json. A fresh clone first gets its runtime dependencies, because the compiler needs their
+// types. A failed build removes dist/, so that incomplete output is never run or packed.
 const { existsSync, mkdtempSync, readdirSync, rmSync, statSync } = require('node:fs');
 const { spawnSync } = require('node:child_process');
 const { tmpdir } = require('node:os');
@@ -25,7 +28,7 @@ const INSTALL_OPTIONS = [
 
 try {
   if (isInstalled('typescript')) buildWithInstalledTools();
-  else if (needsBuild()) buildWithBorrowedTools();
+  else if (needsBuild()) buildWithTemporaryTools();
 } catch (error) {
   console.error(`talus: the build failed: ${error.message}`);
   process.exitCode = 1;
@@ -59,22 +62,22 @@ function removeOrphans() {
   }
 }
 
-function buildWithBorrowedTools() {
+function buildWithTemporaryTools() {
   const { packages } = require(join(root, 'package-lock.json'));
   if (!Object.keys(packages[''].dependencies).every(isInstalled))
     run(['npm', 'ci', '--omit=dev', '--ignore-scripts', ...INSTALL_OPTIONS], process.env);
   const tools = TOOLS.map((name) => `${name}@${packages[`node_modules/${name}`].version}`);
-  const borrowed = mkdtempSync(join(tmpdir(), 'talus-tools-'));
-  const modules = join(borrowed, 'node_modules');
+  const toolsDirectory = mkdtempSync(join(tmpdir(), 'talus-tools-'));
+  const modules = join(toolsDirectory, 'node_modules');
   const path = `${join(modules, '.bin')}${delimiter}${process.env.PATH}`;
   const env = { ...process.env, PATH: path, NODE_PATH: modules };
   try {
-    run(['npm', 'install', '--prefix', borrowed, '--no-save', ...INSTALL_OPTIONS, ...tools], env);
+    run(['npm', 'install', '--prefix', toolsDirectory, '--no-save', ...INSTALL_OPTIONS, ...tools], env);
     rmSync(dist, { recursive: true, force: true });
     const compile = ['tsc', '-p', 'tsconfig.package.json'];
     build([compile, ['npm', 'run', '-s', 'build:board']], env);
   } finally {
-    rmSync(borrowed, { recursive: true, force: true });
+    rmSync(toolsDirectory, { recursive: true, force: true });
   }
 }
 

@@ -8,12 +8,14 @@ if (problem !== undefined) {
   process.stderr.write(`talus: ${problem}\n`);
   process.exit(1);
 }
-// LevelDB, fsync and scrypt share libuv's pool; four threads would make the log queue behind reads.
-// `start` does no such work itself, and gives each of its processes a share of them.
-// The pool reads this when it is first used, which loading an ES module does: so this file is none (package.json beside it).
+// LevelDB, fsync and scrypt share libuv's thread pool. With the default of four threads, log writes would queue behind
+// reads. `talus start` does no such work itself, and sets the pool size of each process that it starts. libuv reads
+// this variable when the pool is first used, and loading an ES module uses the pool. This file is therefore CommonJS
+// (see bin/package.json).
 if (process.argv[2] !== 'start' && !process.env.UV_THREADPOOL_SIZE) process.env.UV_THREADPOOL_SIZE = '16';
-// V8 lets a heap grow fourfold, and keeps it; and it may choose objects to be old from the start, which only full collections take back
-// (docs/decisions.md, "Event loop and memory"). Set before there is anything to collect or compile.
+// By default, V8 lets the heap grow up to fourfold between collections and does not shrink it. It may also allocate
+// objects directly in the old generation (pretenuring), where only a full collection frees them. See docs/decisions.md,
+// "Event loop and memory". These flags must be set before the application is loaded.
 require('node:v8').setFlagsFromString('--heap-growing-percent=40');
 require('node:v8').setFlagsFromString('--no-allocation-site-pretenuring');
 import('../dist/src/cli/main.js');
