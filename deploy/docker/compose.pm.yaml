@@ -1,8 +1,10 @@
-# Three nodes and a placement manager (PM) on one machine, each in a container of its own: for a cluster that was made with a PM container,
-# whose metadata is in the volume `pm`. New clusters take compose.yaml. How to start it: docs/install.md.
+# Three nodes and a standalone placement manager (PM) on one host, each in its own container. Use this file for a
+# cluster that was created with a PM container, whose metadata is in the `pm` volume. For new clusters, use
+# compose.yaml. See docs/install.md.
 #
-# The two secrets come from the environment or from a file `.env` beside this one. Clients reach any node at the ports 9221 to 9223 of this
-# machine. Clients of Redis Cluster are sent to the nodes' own names, so they have to run in this network.
+# The two secrets are read from the environment or from a `.env` file in this directory. Clients can connect to any
+# node on host ports 9221 to 9223. Redis Cluster clients are redirected to the nodes' container names, so they must run
+# in the same Docker network.
 name: talus
 
 x-process: &process
@@ -11,7 +13,7 @@ x-process: &process
     context: ../..
     dockerfile: deploy/docker/Dockerfile
   restart: unless-stopped
-  # Longer than a node takes to hand over its leaderships and its clients.
+  # Gives a node enough time to transfer leadership and drain its clients.
   stop_grace_period: 30s
   ulimits:
     nofile: 65536
@@ -32,7 +34,7 @@ services:
       TALUS_ADVERTISE: pm:9300
       TALUS_BOOTSTRAP_NODES: 3
       TALUS_CLUSTER_TOKEN: ${TALUS_CLUSTER_TOKEN:?is missing, see docs/install.md}
-      # Clients come from outside the containers, and nodes refuse those while the table has no password.
+      # Required, because nodes reject clients from outside their container while the table has no password.
       TALUS_DEFAULT_TABLE_PASSWORD: ${TALUS_DEFAULT_TABLE_PASSWORD:?is missing, see docs/install.md}
     volumes: ['pm:/var/lib/talus']
 

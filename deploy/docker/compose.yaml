@@ -1,8 +1,8 @@
-# Three nodes on one machine, each in a container of its own. They carry the placement manager (PM). How to start it: docs/install.md.
+# Three nodes on one host, each in its own container and with the built-in placement manager (PM). See docs/install.md.
 #
-# The two secrets come from the environment or from a file `.env` beside this one. Clients reach any node at the ports 9221 to 9223 of this
-# machine, and this machine alone the board at 9301 to 9303. Clients of Redis Cluster are sent to the nodes' own names, so they have to run in
-# this network.
+# The two secrets are read from the environment or from a `.env` file in this directory. Clients can connect to any
+# node on host ports 9221 to 9223. The dashboard is on ports 9301 to 9303, on localhost only. Redis Cluster clients are
+# redirected to the nodes' container names, so they must run in the same Docker network.
 name: talus
 
 x-process: &process
@@ -11,7 +11,7 @@ x-process: &process
     context: ../..
     dockerfile: deploy/docker/Dockerfile
   restart: unless-stopped
-  # Longer than a node takes to hand over its leaderships and its clients.
+  # Gives a node enough time to transfer leadership and drain its clients.
   stop_grace_period: 30s
   ulimits:
     nofile: 65536
@@ -20,11 +20,12 @@ x-node: &node
   TALUS_HOST: 0.0.0.0
   TALUS_LOG_TO: stderr
   TALUS_MANAGER: 'true'
-  # The first founds the cluster when the others answer that they have none. Any that loses its volume joins the others.
+  # The first node initializes the cluster once the others confirm that they belong to none. A node that loses its
+  # volume rejoins the existing cluster.
   TALUS_BOOTSTRAP: 'true'
   TALUS_PM: node-1:9300,node-2:9300,node-3:9300
   TALUS_CLUSTER_TOKEN: ${TALUS_CLUSTER_TOKEN:?is missing, see docs/install.md}
-  # Clients come from outside the containers, and nodes refuse those while the table has no password.
+  # Required, because nodes reject clients from outside their container while the table has no password.
   TALUS_DEFAULT_TABLE_PASSWORD: ${TALUS_DEFAULT_TABLE_PASSWORD:?is missing, see docs/install.md}
 
 services:

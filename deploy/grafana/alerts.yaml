@@ -1,4 +1,5 @@
-# Alert rules for Prometheus (rule_files), or for Grafana by import. Only the PM that leads knows the nodes, so its figures alone count.
+# Alert rules for Prometheus (`rule_files`), which can also be imported into Grafana. Only the placement manager (PM)
+# leader receives node reports, so rules on PM metrics select the leader's series.
 groups:
   - name: talus
     rules:
@@ -7,104 +8,114 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} slots have no leader: their keys can't be read or written"
-          description: "`talus status` names them, and whom they wait for."
+          summary: "Slots have no leader ({{ $value }} affected)"
+          description: "The keys in these slots cannot be read or written. Run `talus status` to see the slots and the nodes that they are waiting for, and restore those nodes."
       - alert: TalusSlotsShort
         expr: max(talus_pm_slots_short and on(instance) talus_pm_leading == 1) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} slots have had too few copies for ten minutes"
-          description: "`talus status` says whether their replicas are down, unreachable or lagging. If a node is lost, run `talus node replace`."
+          summary: "Slots have been under-replicated for 10 minutes ({{ $value }} affected)"
+          description: "Another failure could make these slots unavailable. Run `talus status` to see whether their replicas are down, unreachable or lagging. If a node has failed permanently, run `talus node replace`."
       - alert: TalusNodeDown
         expr: max((talus_pm_nodes - talus_pm_nodes_alive - (talus_pm_nodes_disconnected or 0 * talus_pm_nodes)) and on(instance) talus_pm_leading == 1) > 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} nodes are down"
+          summary: "Nodes are down ({{ $value }} affected)"
+          description: "These nodes have stopped reporting to the placement manager. Run `talus status` to identify them, then check their processes and hosts. If a node has failed permanently, run `talus node replace`."
       - alert: TalusNodeDisconnected
         expr: max(talus_pm_nodes_disconnected and on(instance) talus_pm_leading == 1) > 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} nodes are running, but cannot reach the placement manager"
-          description: "`talus status` names them. Check the network path to the manager's port."
+          summary: "Running nodes cannot reach the placement manager ({{ $value }} affected)"
+          description: "These nodes do not receive topology changes. Run `talus status` to identify them, then check the network path to the placement manager's port."
       - alert: TalusNodeNotReady
         expr: talus_ready == 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} should get no clients; its /readyz gives the reason"
+          summary: "Node {{ $labels.instance }} is not ready to serve clients"
+          description: "The node's readiness check has been failing for 2 minutes. Request /readyz on its HTTP port to see the reason."
       - alert: TalusPeersUnreachable
         expr: talus_peers_unreachable > 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} cannot reach {{ $value }} other nodes"
-          description: "`talus status` names the nodes that are down and the addresses that cannot be reached."
+          summary: "Node {{ $labels.instance }} cannot reach {{ $value }} of its peers"
+          description: "The peers are down, or the network between the nodes has failed. Run `talus status` to see which nodes are down and which addresses are unreachable."
       - alert: TalusManagerPortUnreachable
         expr: talus_manager_ports_unreachable > 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} cannot connect to the manager port of {{ $value }} other nodes"
+          summary: "Node {{ $labels.instance }} cannot connect to the placement manager port on {{ $value }} of its peers"
+          description: "The peers are reachable, but their `manager-port` is not. The node cannot reach the placement manager while one of these peers is its leader. Check the firewall rules for that port."
       - alert: TalusReplicationLag
         expr: talus_replication_lag_seconds > 10
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "A follower of {{ $labels.instance }} is {{ $value | humanizeDuration }} behind"
+          summary: "A follower is {{ $value | humanizeDuration }} behind its leader on {{ $labels.instance }}"
+          description: "Run `talus status` to find the lagging replica, then check the disk, CPU and network of its node."
       - alert: TalusOperationStalled
         expr: max(talus_pm_operations_stalled and on(instance) talus_pm_leading == 1) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} operations make no progress"
-          description: "`talus status` names them. The log of the slot's leader says what they wait for."
+          summary: "Cluster operations are stalled ({{ $value }} affected)"
+          description: "A split, merge, membership change, rebuild or requested operation is making no progress. Run `talus status` to identify it. The log of the slot's leader shows what it is waiting for."
       - alert: TalusTargetDown
         expr: up{job="talus"} == 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} cannot be scraped, so its own alerts cannot fire"
+          summary: "Prometheus cannot scrape {{ $labels.instance }}"
+          description: "Alerts that depend on this target's metrics cannot fire. Check that the process is running and that Prometheus can reach its HTTP port."
       - alert: TalusNoPlacementManager
         expr: (sum(talus_pm_leading) or vector(0)) == 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "No placement manager leads: data flows on, but nothing can be changed and no lost copy is replaced"
+          summary: "The placement manager has no leader"
+          description: "Reads and writes continue, but tables and replica placement cannot change, and failed replicas are not replaced. Check that the placement manager is running and that its metadata store is available. The built-in placement manager needs a majority of its replicas."
       - alert: TalusDiskLow
         expr: talus_disk_low == 1
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }}: the disk is nearly full; writes are refused once a majority's are"
+          summary: "The disk of node {{ $labels.instance }} is nearly full"
+          description: "A slot rejects writes with MISCONF once the disks of a majority of its replicas are nearly full. Free up space, enlarge the disk, or move replicas to other nodes."
       - alert: TalusReplicaDamaged
         expr: talus_replicas_damaged > 0
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }}: {{ $value }} damaged replicas have not been replaced"
+          summary: "Node {{ $labels.instance }} has corrupt replicas that have not been rebuilt ({{ $value }} affected)"
+          description: "Corrupt replicas are quarantined and are normally rebuilt automatically, but this node has had some for 15 minutes. Run `talus status` to check that their slots have a leader, and check the node's log and disk."
       - alert: TalusReplicasDiverged
         expr: increase(talus_verify_mismatches_total[1h]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }}: the consistency check found replicas with different data"
-          description: "`talus status` names the slot and the nodes. Check their disks and memory, then run `talus verify`."
+          summary: "The consistency check on {{ $labels.instance }} found replicas with different data"
+          description: "A replica that differs from the majority is rebuilt automatically. Run `talus status` to see the slot and the nodes. Check their disks and memory, then run `talus verify`."
       - alert: TalusDivergenceUnresolved
         expr: max(talus_verify_unresolved) > 0
         labels: { severity: critical }
         annotations:
-          summary: "The replicas of a slot differ and no majority agrees, so nothing is repaired"
-          description: "`talus status` names the slot. Follow 'Replicas have diverged' in the operations guide."
+          summary: "The replicas of a slot have diverged and no majority agrees"
+          description: "Talus cannot repair this automatically. Run `talus status` to see the slot, then follow 'Replicas have diverged' in the operations guide."
       - alert: TalusSlow
         expr: histogram_quantile(0.99, sum by (le) (rate(talus_command_seconds_bucket[5m]))) > 0.5
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "One command in a hundred takes {{ $value | humanizeDuration }} or more"
+          summary: "p99 command latency is {{ $value | humanizeDuration }}"
+          description: "The cluster-wide p99 latency has been above 500 ms for 10 minutes. Run `talus top` to find busy nodes, slots and commands, and check the slow log."
       - alert: TalusLeadersLost
         expr: sum(increase(talus_elections_total[10m])) > 20
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value | humanize }} leaders were lost within ten minutes: nodes are overloaded, or their network fails"
+          summary: "Frequent leader elections: {{ $value | humanize }} in the last 10 minutes"
+          description: "Slots are losing their leaders, usually because nodes are overloaded or the network is unreliable. Check event loop lag, disk latency and connectivity between the nodes."

@@ -100,7 +100,7 @@ test('the image says which ports there are, and asks for the health of either pr
   const image = read('docker', 'Dockerfile');
   const exposed = /^EXPOSE (.*)$/m.exec(image)![1]!.split(' ').map(Number);
   assert.deepEqual(exposed, [ports.resp, ports.cluster, ports.peer, ports.http, pmPort, pmPort + 1]);
-  assert.ok(image.includes(`ask(${ports.http}).catch(() => ask(${pmPort + 1}))`), 'HEALTHCHECK');
+  assert.ok(image.includes(`probe(${ports.http}).catch(() => probe(${pmPort + 1}))`), 'HEALTHCHECK');
   assert.ok(image.includes(`--tag talus:${packageVersion()}`), 'the line that builds it');
 });
 

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: talus
-description: Raft-first, Redis-compatible, persistent key-value cluster
+description: A persistent, Redis-compatible database that replicates writes with Raft
 type: application
 version: 0.1.0
 appVersion: 0.1.0

@@ -1,21 +1,24 @@
-# Three nodes that carry the placement manager (PM). How to install it: docs/install.md. What the settings below `config` mean: docs/settings.md.
+# By default, the chart runs three nodes with the built-in placement manager (PM). See docs/install.md for
+# installation, and docs/settings.md for the settings under `config`.
 
 image:
-  # As built from deploy/docker/Dockerfile; no registry has it for you.
+  # Build the image from deploy/docker/Dockerfile. It is not published in any registry.
   repository: talus
-  # Empty: the chart's appVersion.
+  # Defaults to the chart's appVersion.
   tag: ''
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# The cluster token, and the password that clients give. Both are made up at the first installation and kept with later ones. Who makes his own
-# Secret names it here; it has the keys `cluster-token` and `default-password`. Tools that render the chart without asking the cluster (Argo CD,
-# `helm template`) need one: each rendering would make up another.
+# The cluster token and the client password. Both are generated on the first install and preserved on upgrades. To
+# provide your own, name a Secret with the keys `cluster-token` and `default-password`. This is required for tools that
+# render the chart without cluster access (Argo CD, `helm template`), because every render would generate new values.
 auth:
   existingSecret: ''
 
-# Mutual TLS between all processes, and TLS for clients: Secrets as cert-manager makes them, with `tls.crt`, `tls.key` and, for the first, `ca.crt`.
-# That certificate is for *.<release>-nodes.<namespace>.svc.<domain> and, where PM has pods, *.<release>-pm.<namespace>.svc.<domain>.
+# Secrets for mutual TLS between Talus processes (`clusterSecret`) and for client TLS (`clientSecret`), in
+# cert-manager's format: `tls.crt`, `tls.key` and, for `clusterSecret`, `ca.crt`. The cluster certificate must be valid
+# for *.<release>-nodes.<namespace>.svc.<domain> and, if PM has its own pods, for
+# *.<release>-pm.<namespace>.svc.<domain>.
 tls:
   clusterSecret: ''
   clientSecret: ''
@@ -24,45 +27,52 @@ clusterDomain: cluster.local
 
 service:
   type: ClusterIP
-  # RESP: any node takes any key. `clusterPort` is for clients that speak Redis Cluster, inside this Kubernetes cluster.
+  # `port` is for ordinary Redis clients; any node serves any key. `clusterPort` is for Redis Cluster clients inside
+  # this Kubernetes cluster.
   port: 9221
   clusterPort: 9321
   annotations: {}
 
 node:
   replicas: 3
-  # Any key of a node's settings, but those that differ from pod to pod.
+  # Any node setting, except those that differ between pods.
   config:
     host: 0.0.0.0
     pool-bytes: 536870912
-    # Kubernetes goes on sending clients for some seconds after it has told a pod to stop.
+    # Kubernetes keeps routing new connections to a pod for a few seconds after it starts terminating.
     drain-notice-ms: 5000
     drain-timeout-ms: 10000
-  # Records lie in V8's heap, which must hold the pool, what is not yet written of it, and 512 MiB more; a container needs half as much again.
+  # Size of the V8 heap. It must hold the buffer pool, the pool's unwritten changes, and another 512 MiB. The
+  # container's memory limit should be 1.5 times this value.
   heapMiB: 1344
   resources:
     requests: { cpu: '1', memory: 2Gi }
     limits: { memory: 2Gi }
   storage:
     size: 20Gi
-    # Empty: the cluster's default.
+    # Defaults to the cluster's default storage class.
     className: ''
-  # Two copies of a slot never share a machine. `required`: neither do two nodes, and one for which there is no machine stays pending.
-  # `preferred` starts it all the same; if that happens at the first installation, the table has fewer copies. `none` doesn't tell Talus of the
-  # machines: for trying it on a single one.
+  # Pod anti-affinity. Talus never places two replicas of a slot on the same host.
+  # - `required`: each pod needs its own host, and stays pending if there is none.
+  # - `preferred`: pods may share a host. If they do on the first install, the table gets fewer replicas.
+  # - `none`: Talus is not told which host a pod runs on. Use this to try Talus on a single host.
   spread: required
   nodeSelector: {}
   tolerations: []
   annotations: {}
 
 pm:
-  # Whether PM has pods of its own. null: a release stays as it was installed, and a new one has none, unless `replicas` or `config.metadata` below
-  # ask for them. Tools that render the chart without asking the cluster can't see how it was installed: with `auth.existingSecret` null means
-  # true for them, so set false for a new release. Without such pods only `config` counts, and goes to the nodes.
+  # Whether PM runs in its own pods instead of inside the nodes. With null, an existing release keeps its current mode,
+  # and a new release uses the built-in PM unless `replicas` or `config.metadata` below require PM pods.
+  #
+  # Tools that render the chart without cluster access cannot detect the current mode. For them, null means true if
+  # `auth.existingSecret` is set, so set this to false for a new release.
+  #
+  # With the built-in PM, only `config` below is used, and it is applied to the nodes.
   enabled: null
-  # More than one needs etcd: one of them leads.
+  # More than one replica requires etcd. One of the replicas is elected leader.
   replicas: 1
-  # Any key of PM's settings, `metadata: etcd://etcd-0:2379,etcd-1:2379,etcd-2:2379/talus` for example.
+  # Any PM setting, for example `metadata: etcd://etcd-0:2379,etcd-1:2379,etcd-2:2379/talus`.
   config:
     host: 0.0.0.0
     metadata: embedded

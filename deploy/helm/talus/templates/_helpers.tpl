@@ -1,4 +1,4 @@
-{{/* Names of what belongs to the release. */}}
+{{/* The base name of the release's resources. */}}
 {{- define "talus.name" -}}
 {{- if contains "talus" .Release.Name }}{{ .Release.Name }}{{ else }}{{ .Release.Name }}-talus{{ end }}
 {{- end }}
@@ -7,7 +7,7 @@
 {{- .Values.auth.existingSecret | default (include "talus.name" .) }}
 {{- end }}
 
-{{/* What never changes, since selectors can't. */}}
+{{/* Selector labels. They must never change, because selectors are immutable. */}}
 {{- define "talus.selector" -}}
 app.kubernetes.io/name: talus
 app.kubernetes.io/instance: {{ .root.Release.Name }}
@@ -22,39 +22,39 @@ helm.sh/chart: {{ .root.Chart.Name }}-{{ .root.Chart.Version }}
 {{- end }}
 
 {{/*
-"true" where PM has pods of its own; empty where the nodes carry it. A release stays as it was installed, since its metadata lies in the one
-place or in the other.
+Renders "true" if the placement manager (PM) has its own pods, and nothing if the nodes run the built-in PM. An existing
+release keeps its mode, because the mode determines where its metadata is stored.
 */}}
 {{- define "talus.hasPm" -}}
 {{- $name := include "talus.name" . -}}
 {{- $installed := (lookup "v1" "ConfigMap" .Release.Namespace $name).data | default dict -}}
 {{- $hadPm := hasKey $installed "pm.yaml" -}}
-{{- $isAskedFor := or (gt (int .Values.pm.replicas) 1) (ne (.Values.pm.config.metadata | default "embedded") "embedded") -}}
+{{- $needsPmPods := or (gt (int .Values.pm.replicas) 1) (ne (.Values.pm.config.metadata | default "embedded") "embedded") -}}
 {{- if kindIs "bool" .Values.pm.enabled -}}
   {{- if .Values.pm.enabled -}}
     true
   {{- else if and $hadPm (not (fromYaml (index $installed "node.yaml")).manager) -}}
-    {{- fail "pm.enabled: the metadata of this release is with its PM, and its nodes carry no manager: leave pm.enabled out" -}}
+    {{- fail "pm.enabled: cannot be false, because this release stores its metadata in a standalone PM and its nodes do not run the built-in PM; unset pm.enabled" -}}
   {{- end -}}
 {{- else if not (kindIs "invalid" .Values.pm.enabled) -}}
   {{- fail (printf "pm.enabled: %q is not valid, expected true, false or null" (toString .Values.pm.enabled)) -}}
 {{- else if $installed -}}
   {{- if $hadPm -}}
     true
-  {{- else if $isAskedFor -}}
-    {{- fail "pm.replicas and pm.config.metadata are for PM's own pods, and the nodes of this release carry it: leave them out, or set pm.enabled" -}}
+  {{- else if $needsPmPods -}}
+    {{- fail "pm.replicas and pm.config.metadata apply only to standalone PM pods, but this release uses the built-in PM; unset them, or set pm.enabled to true" -}}
   {{- end -}}
-{{- else if or $isAskedFor (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-pm-0" $name)) -}}
+{{- else if or $needsPmPods (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-pm-0" $name)) -}}
   true
 {{- else if .Values.auth.existingSecret -}}
-  {{- /* Without even this Secret in sight the chart is rendered outside of the cluster, perhaps for a release that has a PM. */ -}}
+  {{- /* If this Secret is not visible, the chart is being rendered without cluster access, possibly for a release with PM pods. */ -}}
   {{- if not (lookup "v1" "Secret" .Release.Namespace .Values.auth.existingSecret) -}}
     true
   {{- end -}}
 {{- end -}}
 {{- end }}
 
-{{/* The managers of all nodes, by the stable names of their pods. */}}
+{{/* The addresses of the nodes' built-in PMs, using the pods' stable DNS names. */}}
 {{- define "talus.managers" -}}
 {{- $name := include "talus.name" . -}}
 pm:
@@ -63,7 +63,7 @@ pm:
 {{- end }}
 {{- end }}
 
-{{/* Where nodes find each PM: the stable names of its pods. */}}
+{{/* The addresses of the standalone PMs, using the pods' stable DNS names. */}}
 {{- define "talus.pmAddresses" -}}
 {{- $name := include "talus.name" . -}}
 {{- range $at := until (int .Values.pm.replicas) -}}
@@ -71,7 +71,7 @@ pm:
 {{- end }}
 {{- end }}
 
-{{/* The settings files: what the chart decides beats what was given, and that beats what comes last. */}}
+{{/* The configuration files. Settings that the chart manages override the user's values, which override the defaults. */}}
 {{- define "talus.nodeConfig" -}}
 {{- $own := fromYaml (include "talus.ownConfig" .) -}}
 {{- if .Values.tls.clientSecret -}}
@@ -81,14 +81,14 @@ pm:
 {{- if include "talus.hasPm" . -}}
 {{- toYaml (merge $own .Values.node.config) }}
 {{- else -}}
-{{- $carried := dict "manager" true "bootstrap" true "default-table-password-file" "/etc/talus/secret/default-password" -}}
-{{- /* What the manager does is set by the same keys in nodes. These others are for PM's own process. */ -}}
-{{- $managing := omit .Values.pm.config "host" "port" "http-port" "advertise" "metadata" "etcd-username" "etcd-password-file" "bootstrap-nodes" "log-level" -}}
-{{- /* Not by `merge`, which takes 0 and false for missing. */ -}}
-{{- range $layer := list (omit .Values.node.config "pm") $carried $own -}}
-{{- range $key, $value := $layer }}{{ $_ := set $managing $key $value }}{{ end -}}
+{{- $builtInPm := dict "manager" true "bootstrap" true "default-table-password-file" "/etc/talus/secret/default-password" -}}
+{{- /* Nodes accept the same PM settings, except these, which apply only to a standalone PM process. */ -}}
+{{- $settings := omit .Values.pm.config "host" "port" "http-port" "advertise" "metadata" "etcd-username" "etcd-password-file" "bootstrap-nodes" "log-level" -}}
+{{- /* Avoid `merge`, which treats 0 and false as unset. */ -}}
+{{- range $layer := list (omit .Values.node.config "pm") $builtInPm $own -}}
+{{- range $key, $value := $layer }}{{ $_ := set $settings $key $value }}{{ end -}}
 {{- end -}}
-{{- toYaml $managing }}
+{{- toYaml $settings }}
 {{- end }}
 {{- end }}
 
@@ -109,7 +109,7 @@ tls-ca-file: /etc/talus/tls/ca.crt
 {{- end }}
 {{- end }}
 
-{{/* What nodes and PM have in common as pods. Without `enableServiceLinks: false` Kubernetes sets TALUS_ variables that are no settings. */}}
+{{/* Pod settings shared by nodes and PM. Without `enableServiceLinks: false`, Kubernetes would set TALUS_ variables that are not valid settings. */}}
 {{- define "talus.pod" -}}
 enableServiceLinks: false
 automountServiceAccountToken: false
@@ -148,7 +148,7 @@ volumeMounts:
   {{- end }}
 {{- end }}
 
-{{/* Secrets are mounted, not variables: a new token or certificate is in the files of a running pod. */}}
+{{/* Secrets are mounted as files rather than passed as variables, so that running pods see a rotated token or certificate. */}}
 {{- define "talus.volumes" -}}
 - name: config
   configMap: { name: {{ include "talus.name" . }} }

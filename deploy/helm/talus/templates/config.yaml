@@ -10,6 +10,6 @@ data:
   pm.yaml: |
     {{- include "talus.pmConfig" . | nindent 4 }}
   {{- else }}
-    {{- /* Not in the pods' checksum: more nodes are no reason to restart those that run. */}}
+    {{- /* Excluded from the pods' checksum, so that adding nodes does not restart the existing ones. */}}
     {{- include "talus.managers" . | nindent 4 }}
   {{- end }}

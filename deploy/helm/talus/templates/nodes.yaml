@@ -6,7 +6,8 @@
 {{- if not (has .Values.node.spread (list "required" "preferred" "none")) }}
 {{- fail (printf "node.spread: %q is not valid, expected required, preferred or none" .Values.node.spread) }}
 {{- end }}
-# The nodes' stable names. They need them before they are ready: none is before all have found each other.
+# Headless Service that gives the nodes stable DNS names. It publishes pods that are not ready, because nodes must find
+# each other before they can become ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -24,7 +25,7 @@ spec:
     - { name: board, port: 9301, targetPort: board }
     {{- end }}
 ---
-# For clients.
+# The Service that clients connect to.
 apiVersion: v1
 kind: Service
 metadata:
@@ -46,7 +47,7 @@ metadata:
   name: {{ $name }}-nodes
   labels: {{ include "talus.labels" $part | nindent 4 }}
 spec:
-  # Of three copies of a slot two must be there.
+  # A slot with three replicas needs two of them for a quorum.
   maxUnavailable: 1
   selector:
     matchLabels: {{ include "talus.selector" $part | nindent 6 }}
@@ -59,9 +60,9 @@ metadata:
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ .Values.node.replicas }}
-  # One after the other, the first would wait for ever to be ready.
+  # With ordered startup, the first pod would never become ready, because it needs the others.
   podManagementPolicy: Parallel
-  # In an update, time for a node to catch up before the next one goes.
+  # During a rolling update, gives a node time to catch up before the next one restarts.
   minReadySeconds: 15
   selector:
     matchLabels: {{ include "talus.selector" $part | nindent 6 }}
@@ -74,7 +75,7 @@ spec:
         {{- with .Values.node.annotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       {{- include "talus.pod" $part | nindent 6 }}
-      # To hand over leaderships and clients as the settings say, and to close.
+      # Allows for the configured drain time (leadership transfer and client drain), plus time to shut down.
       terminationGracePeriodSeconds: {{ add $drainSeconds 20 }}
       {{- if ne .Values.node.spread "none" }}
       affinity:
@@ -114,7 +115,8 @@ spec:
             {{- if ne .Values.node.spread "none" }}
             - name: TALUS_MACHINE
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
-            # Kubernetes 1.35 and later give pods this label of their machine. Before, it is empty, and replicas are spread over machines only.
+            # Kubernetes 1.35 and later copy this label from the host to the pod. On older versions it is empty, and
+            # replicas are spread across hosts but not zones.
             - name: TALUS_ZONE
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
             {{- end }}
@@ -129,7 +131,8 @@ spec:
             - { name: manager, containerPort: 9300 }
             - { name: board, containerPort: 9301 }
             {{- end }}
-          # A node reads its log before it answers, which takes as long as the disk needs. Nobody is helped by another beginning.
+          # A node replays its log before it responds, which can take a long time on a slow disk. Restarting it would
+          # not help.
           startupProbe:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 5
@@ -139,7 +142,7 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2
-          # Not /readyz: a node without a leader or a majority would be killed, and those are what it waits for.
+          # Do not use /readyz here: it would restart a node that is only waiting for a leader or a quorum.
           livenessProbe:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 10

@@ -2,9 +2,10 @@
 {{- $name := include "talus.name" . }}
 {{- $part := dict "root" . "component" "pm" "own" .Values.pm }}
 {{- if and (gt (int .Values.pm.replicas) 1) (eq (.Values.pm.config.metadata | default "embedded") "embedded") }}
-{{- fail "pm.replicas: several PMs share metadata in etcd: set pm.config.metadata to etcd://host:port, or have one PM" }}
+{{- fail "pm.replicas: multiple PMs must share metadata in etcd; set pm.config.metadata to etcd://host:port, or set pm.replicas to 1" }}
 {{- end }}
-# The stable names of PM's pods. Which of them leads is not Kubernetes' business, so all are published.
+# Headless Service that gives the PM pods stable DNS names. It publishes all pods, because the PMs elect their own
+# leader.
 apiVersion: v1
 kind: Service
 metadata:

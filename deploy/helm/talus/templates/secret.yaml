@@ -7,7 +7,7 @@ metadata:
   name: {{ $name }}
   labels: {{ include "talus.labels" (dict "root" . "component" "auth") | nindent 4 }}
   annotations:
-    # The data outlives the release, and is worth nothing without them.
+    # Keep the Secret on uninstall. The data volumes outlive the release and are unusable without these credentials.
     helm.sh/resource-policy: keep
 data:
   cluster-token: {{ index $old "cluster-token" | default (randAlphaNum 32 | b64enc) }}
