@@ -48,11 +48,11 @@ export interface TableWrites {
   readonly changeCount: number;
 }
 
-interface TableRow extends Omit<TableInfo, 'groups'> {
+export interface TableRow extends Omit<TableInfo, 'groups'> {
   readonly groups: readonly GroupRow[];
 }
 
-interface ChangeRow extends Omit<TableChange, 'groups' | 'starts'> {
+export interface ChangeRow extends Omit<TableChange, 'groups' | 'starts'> {
   readonly groups: readonly (readonly [slot: number, group: GroupRow])[];
   readonly starts: readonly (readonly [slot: number, at: Position])[];
 }

@@ -31,7 +31,7 @@ export interface DamagedReplica {
 
 export const DAMAGE_FILE = 'damage.json';
 
-interface Note {
+export interface Note {
   readonly replicaId: number;
   readonly why: string;
 }

@@ -26,7 +26,7 @@ export interface Identity {
   readonly nodeId: number;
 }
 
-interface StoredIdentity extends Identity {
+export interface StoredIdentity extends Identity {
   readonly format?: number;
   readonly name?: string;
 }

@@ -23,7 +23,7 @@ export const RUNS_FILE = 'runs.json';
 export const TICK_INTERVAL_MS = 2000;
 const RUNS_MAX = 64;
 
-interface StoredRuns {
+export interface StoredRuns {
   /** The last mark of each recent start, oldest first. */
   readonly runs: readonly RunMark[];
   /** The last mark seen from each peer, by node id. */

@@ -35,7 +35,7 @@ const RECORD_PREFIX = '=';
 /** LevelDB's MANIFEST and LOG grow by about 1 KiB for each MiB written, and are replaced only when the database is opened. */
 const REOPEN_AFTER_BYTES = 1024 * 1024 * 1024;
 
-interface StoredRecord {
+export interface StoredRecord {
   readonly value: string;
   readonly revision: number;
 }

@@ -1,0 +1,112 @@
+/**
+ * Golden-file tests against a running cluster. The files that a node writes must match the shapes that
+ * `declared.ts` pins, and every released name (`--json` fields, subcommands, flags, settings and metrics)
+ * must still exist. Add new names to `golden/names.json` when they are released.
+ */
+import assert from 'node:assert/strict';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import type { Command } from 'commander';
+import { waitUntil } from '../../jepsen-style/processes.js';
+import { talusProgram } from '../../src/cli/program.js';
+import { packageRoot } from '../../src/rpc/package-root.js';
+import { run } from '../cluster/processes.js';
+import { TALUS, TalusCluster } from '../cluster/talus-cluster.js';
+import { listLeaves } from './shape.js';
+
+const readJson = (...path: string[]) => JSON.parse(readFileSync(join(...path), 'utf8'));
+const stored = readJson(packageRoot(), 'test/formats/golden/stored.json');
+const released: Record<string, string[]> = readJson(packageRoot(), 'test/formats/golden/names.json');
+
+let cluster: TalusCluster;
+let nodeDirectory: string;
+
+before(async () => {
+  cluster = await TalusCluster.start({ nodes: 1 });
+  nodeDirectory = join(cluster.dataDir, 'node-1');
+  const client = await cluster.connect();
+  await client.call('SET', 'key', 'value');
+  await client.call('ACL', 'SETUSER', 'reader', 'on', '>secret', '~*', '+get');
+  client.close();
+  await admin('slot', 'split', 'default', '0', '--at', '100', '--wait');
+  // PM has no rows for `top` until the node has reported its load.
+  await waitUntil(async () => JSON.parse(await admin('top', '--json')).nodes.length > 0, 60_000);
+});
+after(() => cluster.stop());
+
+test('every released subcommand, flag and setting still exists', () => {
+  const listNames = (command: Command, parents: readonly string[]): string[] => {
+    const paths = parents.flatMap((parent) =>
+      [command.name(), ...command.aliases()].map((name) => `${parent} ${name}`.trim()),
+    );
+    return [
+      ...paths.flatMap((path) => [path, ...command.options.map(({ long }) => `${path} ${long}`)]),
+      ...command.commands.flatMap((subcommand) => listNames(subcommand, paths)),
+    ];
+  };
+  assertStillExist('command line', listNames(talusProgram(), ['']));
+});
+
+test('JSON output keeps every released field and its type', async () => {
+  for (const line of ['status', 'table list', 'node list', 'operation list', 'top'])
+    assertStillExist(`${line} --json`, listLeaves(JSON.parse(await admin(...line.split(' '), '--json'))));
+  const dump = (await talus('binlog', 'dump', nodeDirectory, '--json')).trimEnd().split('\n');
+  assertStillExist('binlog dump --json', listLeaves(dump.map((line) => JSON.parse(line))));
+  assertStillExist('/readyz', listLeaves(JSON.parse(await httpGet('/readyz'))));
+});
+
+test('every released metric still exists with its type', async () => {
+  const metrics = [...(await httpGet('/metrics')).matchAll(/^# TYPE (talus_.*)$/gm)];
+  assertStillExist(
+    'metrics',
+    metrics.map((match) => match[1]!),
+  );
+});
+
+test('the files of a node and the manifest of a backup have the recorded shapes', async () => {
+  const backup = join(cluster.folder, 'backup');
+  await admin('backup', backup, '--cluster-token-file', join(cluster.dataDir, 'cluster-token'));
+  const [manifest] = readdirSync(join(backup, 'runs'));
+  assertHasShape('backup manifest', readJson(backup, 'runs', manifest!));
+  await cluster.halt();
+  for (const name of ['identity.json', 'boot.json', 'topology.json'])
+    assertHasShape(name, readJson(nodeDirectory, name));
+  for (const name of ['registration.json', 'binlog-bounds.json'])
+    assertStillExist(name, listLeaves(readJson(nodeDirectory, name)));
+});
+
+function assertStillExist(kind: string, names: readonly string[]): void {
+  assert.deepEqual(
+    released[kind]!.filter((name) => !names.includes(name)),
+    [],
+    `released names are missing from ${kind}`,
+  );
+}
+
+function assertHasShape(name: string, document: unknown): void {
+  // Only paths are compared: a golden file has one type for each leaf, but a position is a number or a key.
+  const listPaths = (value: unknown) => listLeaves(value).map((leaf) => leaf.replace(/: \w+$/, ''));
+  const known = listPaths(stored[name]);
+  const leaves = listPaths(document);
+  assert.ok(leaves.length > 0, `${name} is empty`);
+  assert.deepEqual(
+    leaves.filter((leaf) => !known.includes(leaf)),
+    [],
+    `${name} has properties that its golden file lacks`,
+  );
+}
+
+async function talus(...args: string[]): Promise<string> {
+  const { code, stdout, stderr } = await run(process.execPath, [TALUS, ...args]);
+  assert.equal(code, 0, stderr);
+  return stdout;
+}
+
+function admin(...args: string[]): Promise<string> {
+  return talus(...args, '--pm', cluster.pmAddress);
+}
+
+async function httpGet(path: string): Promise<string> {
+  return (await fetch(`http://127.0.0.1:${cluster.httpPort(1)}${path}`)).text();
+}
