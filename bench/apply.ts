@@ -10,10 +10,10 @@
  */
 import { execFileSync } from 'node:child_process';
 import type { Reply } from '../src/resp/reply.js';
-import { stateMachine } from '../src/scripting/machine.js';
-import { EntryRun } from '../src/slot/apply/apply.js';
-import { encodeEntry } from '../src/slot/model/entry.js';
-import { SlotState } from '../src/slot/state/state.js';
+import { stateMachine } from '../src/scripting/state-machine.js';
+import { EntryRun } from '../src/slot/apply/entry-execution.js';
+import { encodeEntry } from '../src/slot/model/log-entry.js';
+import { SlotState } from '../src/slot/state/slot-state.js';
 import { MemoryEngine } from '../src/storage/engine/memory-engine.js';
 import { parseArgs } from './arguments.js';
 import { PeerRedis } from './peer-redis.js';

@@ -5,7 +5,7 @@ import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { waitUntil } from '../jepsen-style/processes.js';
-import { hash14, slotOfHash } from '../src/slot/model/hash.js';
+import { hash14, slotOfHash } from '../src/slot/model/hash-slot.js';
 import { settledLeaders } from '../test/cluster/leaders.js';
 import { TalusCluster } from '../test/cluster/talus-cluster.js';
 import { untilQuiet } from './cpu.js';

@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
-import { packageRoot } from '../src/rpc/package-root.js';
+import { packageRoot } from '../src/rpc/grpc/package-root.js';
 import { TalusCluster } from '../test/cluster/talus-cluster.js';
 import { parseArgs } from './arguments.js';
 import { cpuOf, untilQuiet } from './cpu.js';

@@ -6,12 +6,13 @@
  *
  * It knows the commands that loads are made of, and no more of them than loads use.
  */
-import { silentLog } from '../src/env.js';
+
 import type { RequestHandler } from '../src/resp/connection.js';
 import { DEFAULT_CONNECTION_LIMITS } from '../src/resp/limits.js';
 import { bulk, error, integer, NULL, OK, type Reply, simple } from '../src/resp/reply.js';
 import { RespServer } from '../src/resp/server.js';
-import { systemEnv } from '../src/system-env.js';
+import { silentLog } from '../src/runtime/env.js';
+import { systemEnv } from '../src/runtime/system-env.js';
 
 const values = new Map<string, Buffer>();
 const counters = new Map<string, number>();

@@ -6,17 +6,17 @@
  */
 import { readFileSync } from 'node:fs';
 import { FEATURE_LEVEL } from '../src/cluster/features.js';
-import { gate, isRead } from '../src/commands/table.js';
-import { type Random, seededRandom } from '../src/random.js';
+import { gate, isRead } from '../src/commands/core/command-table.js';
 import { encodeReply, encodeSteps, replyBytes, STEP_BYTES } from '../src/resp/encoder.js';
 import { RequestParser } from '../src/resp/parser.js';
 import type { Reply } from '../src/resp/reply.js';
 import { ReplyWriter } from '../src/resp/writer.js';
-import { stateMachine } from '../src/scripting/machine.js';
-import { EntryRun } from '../src/slot/apply/apply.js';
-import { encodeEntry } from '../src/slot/model/entry.js';
-import { RangeCache } from '../src/slot/state/ranges.js';
-import { SlotState } from '../src/slot/state/state.js';
+import { type Random, seededRandom } from '../src/runtime/random.js';
+import { stateMachine } from '../src/scripting/state-machine.js';
+import { EntryRun } from '../src/slot/apply/entry-execution.js';
+import { encodeEntry } from '../src/slot/model/log-entry.js';
+import { RangeCache } from '../src/slot/state/scan/scan-index-loader.js';
+import { SlotState } from '../src/slot/state/slot-state.js';
 import { ReadView } from '../src/slot/state/view.js';
 import { MemoryEngine } from '../src/storage/engine/memory-engine.js';
 import type { PeerRedis } from './peer-redis.js';

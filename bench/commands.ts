@@ -11,7 +11,7 @@
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { findRow, isRead } from '../src/commands/table.js';
+import { findRow, isRead } from '../src/commands/core/command-table.js';
 import { parseArgs } from './arguments.js';
 import { type CommandCase, callOf, casesOf, fill, KINDS, type Kind, type Places } from './command-cases.js';
 import { reasonFor } from './command-reasons.js';

@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { packageRoot } from '../src/rpc/package-root.js';
+import { packageRoot } from '../src/rpc/grpc/package-root.js';
 import { loadResults, type Results } from './results.js';
 
 const FIGURES = /(<!-- figures: (\S+) -->\n)[\s\S]*?(<!-- end -->)/g;

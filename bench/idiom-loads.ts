@@ -3,9 +3,9 @@
  * digest, a transaction with WATCH in three round trips, SCAN with the server's own COUNT.
  */
 import { createHash } from 'node:crypto';
+import type { Argv } from '../src/import-export/client/command-encoding.js';
+import type { Client } from '../src/import-export/client/resp-client.js';
 import type { Reply } from '../src/resp/reply.js';
-import type { Client } from '../src/transfer/client.js';
-import type { Argv } from '../src/transfer/commands.js';
 
 export interface Idiom {
   readonly name: string;

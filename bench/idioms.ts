@@ -6,9 +6,9 @@
  * calls are compared.
  */
 
+import { Client } from '../src/import-export/client/resp-client.js';
+import { parseAddress } from '../src/import-export/client/server-address.js';
 import type { Reply } from '../src/resp/reply.js';
-import { parseAddress } from '../src/transfer/address.js';
-import { Client } from '../src/transfer/client.js';
 import { busiestOf, settledLeaders } from '../test/cluster/leaders.js';
 import { TalusCluster } from '../test/cluster/talus-cluster.js';
 import { parseArgs } from './arguments.js';

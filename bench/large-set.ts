@@ -5,7 +5,7 @@
  */
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { hash32 } from '../src/slot/model/keys.js';
+import { hash32 } from '../src/slot/model/key-encoding.js';
 import { command, errorsOf, PipelinedClient } from './pipeline.js';
 
 const FILE = fileURLToPath(import.meta.url);

@@ -11,8 +11,8 @@
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PerformanceObserver } from 'node:perf_hooks';
-import { stateMachine } from '../src/scripting/machine.js';
-import { EntryRun } from '../src/slot/apply/apply.js';
+import { stateMachine } from '../src/scripting/state-machine.js';
+import { EntryRun } from '../src/slot/apply/entry-execution.js';
 import { coreWaitsMs } from './core-waits.js';
 import { Counts, countLateness } from './lateness.js';
 

@@ -6,7 +6,7 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { packageRoot } from '../src/rpc/package-root.js';
+import { packageRoot } from '../src/rpc/grpc/package-root.js';
 import { parseArgs } from './arguments.js';
 import type { Comparison, PeerFigures } from './comparison.js';
 import { loadName } from './comparison-text.js';

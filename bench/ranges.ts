@@ -5,7 +5,7 @@
  * slower as it grows, one time in four.
  */
 import { randomBytes } from 'node:crypto';
-import type { AdminSlot, AdminTable } from '../src/rpc/admin-wire.js';
+import type { AdminSlot, AdminTable } from '../src/rpc/admin/admin-wire.js';
 import { run } from '../test/cluster/processes.js';
 import { SEVERAL_SLOTS, TALUS, TalusCluster } from '../test/cluster/talus-cluster.js';
 import { parseArgs } from './arguments.js';

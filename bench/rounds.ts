@@ -3,7 +3,7 @@
  * they cost in rounds through logs, whatever else this machine does meanwhile. Work of a processor takes no time there.
  */
 
-import { nodeConfigSchema, settingsOf } from '../src/node/world/config.js';
+import { nodeConfigSchema, settingsOf } from '../src/node/config/config.js';
 import { runWorld } from '../test/sim/simulate.js';
 import { type Scenario, scenarioOf } from '../test/sim/swarm.js';
 import type { World } from '../test/sim/world.js';

@@ -4,9 +4,9 @@
  *   TALUS_SYNC_DELAY_MS=2 node dist/bench/slow-disk-node.js --config node.yaml
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { loadConfig } from '../src/config.js';
+import { nodeConfigSchema } from '../src/node/config/config.js';
 import { realDisk, runNode } from '../src/node/process.js';
-import { nodeConfigSchema } from '../src/node/world/config.js';
+import { loadConfig } from '../src/runtime/config.js';
 import type { AppendFile, Files } from '../src/storage/files.js';
 import { parseArgs } from './arguments.js';
 

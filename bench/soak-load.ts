@@ -5,7 +5,7 @@
  * Every kind has a bounded space of keys and of elements, small enough to be filled within minutes and larger than the pools: so
  * that whatever grows after that should not. Which command comes next is drawn from seeded dice.
  */
-import { type Random, seededRandom } from '../src/random.js';
+import { type Random, seededRandom } from '../src/runtime/random.js';
 import { command, errorsOf, type PipelinedClient, type Word } from './pipeline.js';
 
 const STRINGS = 300_000;

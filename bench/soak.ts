@@ -12,7 +12,7 @@
  */
 import { appendFileSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { packageRoot } from '../src/rpc/package-root.js';
+import { packageRoot } from '../src/rpc/grpc/package-root.js';
 import { TalusCluster } from '../test/cluster/talus-cluster.js';
 import { parseArgs } from './arguments.js';
 import { PipelinedClient } from './pipeline.js';

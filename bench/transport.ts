@@ -9,12 +9,12 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { performance } from 'node:perf_hooks';
 import { fileURLToPath } from 'node:url';
-import { type Env, silentLog } from '../src/env.js';
-import { seededRandom } from '../src/random.js';
-import { loadSecurity } from '../src/rpc/credentials.js';
-import { GrpcTransport } from '../src/rpc/grpc-transport.js';
-import { startPeerServer } from '../src/rpc/peer-service.js';
-import type { Lane, TransportHandlers } from '../src/rpc/transport.js';
+import { loadSecurity } from '../src/rpc/security/credentials.js';
+import { startPeerServer } from '../src/rpc/services/peer-server.js';
+import { GrpcTransport } from '../src/rpc/transport/grpc-transport.js';
+import type { Lane, TransportHandlers } from '../src/rpc/transport/transport.js';
+import { type Env, silentLog } from '../src/runtime/env.js';
+import { seededRandom } from '../src/runtime/random.js';
 
 const [askerId, echoId] = [1, 2];
 

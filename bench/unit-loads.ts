@@ -1,5 +1,5 @@
 /** Transactions and scripts as loads, and plain commands to hold them beside: each makes what one client sends, and waits for, at a time. */
-import { hash14, slotOfHash } from '../src/slot/model/hash.js';
+import { hash14, slotOfHash } from '../src/slot/model/hash-slot.js';
 import { command, type Word } from './pipeline.js';
 
 export interface UnitLoad {

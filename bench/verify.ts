@@ -6,7 +6,7 @@
  * the median over the pairs.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { nodeConfigSchema } from '../src/node/world/config.js';
+import { nodeConfigSchema } from '../src/node/config/config.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../test/cluster/talus-cluster.js';
 import { parseArgs } from './arguments.js';
 import { runLoad } from './load/run.js';

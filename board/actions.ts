@@ -2,8 +2,8 @@
  * Dashboard actions on nodes, slots and operations. Each one makes the same admin API call as the CLI.
  */
 
-import type { NodeRow, OperationRow, SlotRow } from '../src/pm/board/wire.js';
-import type { AdminMove, AdminOperation } from '../src/rpc/admin-wire.js';
+import type { NodeRow, OperationRow, SlotRow } from '../src/pm/dashboard/wire.js';
+import type { AdminMove, AdminOperation } from '../src/rpc/admin/admin-wire.js';
 import { post } from './client.js';
 import type { Action, Field } from './dialog.js';
 import { plural } from './words.js';

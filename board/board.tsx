@@ -6,7 +6,7 @@ import 'uplot/dist/uPlot.min.css';
 import './board.css';
 import { render } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import type { Chart, Elsewhere, Overview, SessionView } from '../src/pm/board/wire.js';
+import type { Chart, Elsewhere, Overview, SessionView } from '../src/pm/dashboard/wire.js';
 import { fetchSession, post } from './client.js';
 import { CommandsPage } from './commands.js';
 import { DataPage } from './data.js';

@@ -3,7 +3,7 @@
  */
 import { useEffect, useRef } from 'preact/hooks';
 import uPlot from 'uplot';
-import type { Chart } from '../src/pm/board/wire.js';
+import type { Chart } from '../src/pm/dashboard/wire.js';
 import { stepTimes } from './hour.js';
 import { useTheme } from './theme.js';
 

@@ -2,7 +2,7 @@
  * HTTP client for the dashboard API of the placement manager (PM). A failed request throws an `ApiError` with PM's
  * message.
  */
-import type { Refusal, SessionView } from '../src/pm/board/wire.js';
+import type { Refusal, SessionView } from '../src/pm/dashboard/wire.js';
 
 export class ApiError extends Error {
   constructor(

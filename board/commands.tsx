@@ -2,7 +2,7 @@
  * The Commands page: latency by command, error replies by code, and the combined slow log of all nodes.
  */
 import { useState } from 'preact/hooks';
-import type { CommandsView, Overview, SlowRow } from '../src/pm/board/wire.js';
+import type { CommandsView, Overview, SlowRow } from '../src/pm/dashboard/wire.js';
 import { usePolling } from './live.js';
 import { Panel, Select, Table } from './parts.js';
 import { nodeName } from './slots.js';

@@ -3,7 +3,7 @@
  * to the placement manager (PM), which passes it on to a node. Keys and values are always rendered as plain text.
  */
 import { useState } from 'preact/hooks';
-import type { DataAccess, KeysPage, Overview, ValuePage } from '../src/pm/board/wire.js';
+import type { DataAccess, KeysPage, Overview, ValuePage } from '../src/pm/dashboard/wire.js';
 import { post } from './client.js';
 import { Panel, Select } from './parts.js';
 import { escapeForDisplay, formatBytes, formatInteger, plural, toByteString } from './words.js';

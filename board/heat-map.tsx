@@ -3,7 +3,7 @@
  * means more commands.
  */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { HeatView } from '../src/pm/board/wire.js';
+import type { HeatView } from '../src/pm/dashboard/wire.js';
 import { createContext, readThemeColors } from './slot-map.js';
 import { useTheme } from './theme.js';
 import { formatCount, formatTime } from './words.js';

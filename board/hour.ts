@@ -2,7 +2,7 @@
  * The browser's copy of the last hour of chart data. The server sends each time step only once, and the browser appends
  * it.
  */
-import type { Chart } from '../src/pm/board/wire.js';
+import type { Chart } from '../src/pm/dashboard/wire.js';
 
 const STEPS_MAX = 720;
 

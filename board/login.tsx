@@ -2,7 +2,7 @@
  * The login form. The dashboard requires the cluster token whenever the admin API does.
  */
 import { useState } from 'preact/hooks';
-import type { SessionView } from '../src/pm/board/wire.js';
+import type { SessionView } from '../src/pm/dashboard/wire.js';
 import { post } from './client.js';
 
 export function Login({ session, onLogin }: { readonly session: SessionView; readonly onLogin: () => void }) {

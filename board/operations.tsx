@@ -2,7 +2,7 @@
  * The Operations page: running and finished operations, and the actions on nodes, tables and the cluster.
  */
 import { useState } from 'preact/hooks';
-import type { NodeRow, Overview, TableRow } from '../src/pm/board/wire.js';
+import type { NodeRow, Overview, TableRow } from '../src/pm/dashboard/wire.js';
 import { activate, cancel, drain, rebalance, remove, replace } from './actions.js';
 import type { Action, OpenDialog } from './dialog.js';
 import { NodeState } from './overview.js';

@@ -1,7 +1,7 @@
 /**
  * The Overview page: cluster health, current load, the state of each node, and charts of the last hour.
  */
-import type { Chart, NodeRow, Overview } from '../src/pm/board/wire.js';
+import type { Chart, NodeRow, Overview } from '../src/pm/dashboard/wire.js';
 import { LineChart, Sparkline } from './chart.js';
 import { Meter, Operation, Panel, Table } from './parts.js';
 import {

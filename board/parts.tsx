@@ -3,7 +3,7 @@
  */
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import type { OperationRow } from '../src/pm/board/wire.js';
+import type { OperationRow } from '../src/pm/dashboard/wire.js';
 import { formatDateTime, plural } from './words.js';
 
 export function Panel({

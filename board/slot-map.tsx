@@ -4,7 +4,7 @@
  * may have thousands of slots.
  */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { CopyRow, SlotRow } from '../src/pm/board/wire.js';
+import type { CopyRow, SlotRow } from '../src/pm/dashboard/wire.js';
 import { useTheme } from './theme.js';
 import { plural } from './words.js';
 

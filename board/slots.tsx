@@ -4,7 +4,7 @@
  */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { HeatView, NodeRow, Overview, SlotRow, SlotsView } from '../src/pm/board/wire.js';
+import type { HeatView, NodeRow, Overview, SlotRow, SlotsView } from '../src/pm/dashboard/wire.js';
 import { moveReplica, transferLeader } from './actions.js';
 import type { OpenDialog } from './dialog.js';
 import { HeatMap } from './heat-map.js';

@@ -1,7 +1,7 @@
 /**
  * Dashboard actions on tables. Passwords are sent with the request, and are never stored in plain text.
  */
-import type { TableRow } from '../src/pm/board/wire.js';
+import type { TableRow } from '../src/pm/dashboard/wire.js';
 import { post } from './client.js';
 import type { Action, Field, Values } from './dialog.js';
 

@@ -5,7 +5,7 @@
  * Older keys are looked at by samples in each round, and all of them after the last.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Random } from '../src/random.js';
+import type { Random } from '../src/runtime/random.js';
 import type { Nemesis, Strike } from './nemesis.js';
 import { differences } from './replicas.js';
 import { type CheckResult, fail, pass } from './report.js';

@@ -1,11 +1,11 @@
 /** What stopped nodes hold on their disks, as digests: equal replicas have equal ones. */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { keyWithoutState, metaKey, nodeAreaRange, stateRange } from '../src/slot/model/keys.js';
+import { keyWithoutState, metaKey, nodeAreaRange, stateRange } from '../src/slot/model/key-encoding.js';
+import { sealEngine } from '../src/storage/engine/checksum-engine.js';
 import type { Engine } from '../src/storage/engine/engine.js';
 import { openLevelEngine } from '../src/storage/engine/level-engine.js';
 import { allRows } from '../src/storage/engine/rows.js';
-import { sealEngine } from '../src/storage/engine/sealed-engine.js';
 
 /** Of each state that a pointer names in the engine at `path`; there must be no row of another one. */
 export async function digestsAt(path: string): Promise<readonly string[]> {

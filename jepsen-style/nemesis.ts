@@ -7,7 +7,7 @@
  * acknowledged between any two.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Random, seededRandom } from '../src/random.js';
+import { type Random, seededRandom } from '../src/runtime/random.js';
 import { STRIKE } from './checkers/validity.js';
 import { WOKE } from './checkers/wake-reads.js';
 import { type Cluster, nodeName } from './cluster.js';

@@ -4,7 +4,7 @@
  * It asks as an operator does, by command line, and takes a refusal for an answer: a move may be planned where no copy is, and the
  * cluster may be broken just then. What was changed is counted, and a run in which too little was shows nothing.
  */
-import type { Random } from '../src/random.js';
+import type { Random } from '../src/runtime/random.js';
 import { type Cluster, nodeName } from './cluster.js';
 import { waitUntil } from './processes.js';
 import type { Recorder } from './recorder.js';

@@ -8,7 +8,7 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { seededRandom } from '../src/random.js';
+import { seededRandom } from '../src/runtime/random.js';
 import { BETWEEN_FAULTS_MIN, checkValidity, DRIVEN, OPERATIONS_MIN } from './checkers/validity.js';
 import { Cluster, PM_NAME } from './cluster.js';
 import { runCuts } from './cuts.js';

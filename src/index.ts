@@ -3,13 +3,13 @@
  * change with any version.
  */
 
-import { silentLog } from './env.js';
-import { AdminClient } from './rpc/admin-client.js';
-import { loadSecurity, type SecurityConfig } from './rpc/credentials.js';
-import { systemEnv } from './system-env.js';
+import { AdminClient } from './rpc/admin/admin-client.js';
+import { loadSecurity, type SecurityConfig } from './rpc/security/credentials.js';
+import { silentLog } from './runtime/env.js';
+import { systemEnv } from './runtime/system-env.js';
 
-export { type LocalCluster, type LocalClusterOptions, startCluster } from './cli/local-cluster.js';
-export { AdminError } from './rpc/admin-client.js';
+export { type LocalCluster, type LocalClusterOptions, startCluster } from './cli/start/local-cluster.js';
+export { AdminError } from './rpc/admin/admin-client.js';
 export type { AdminClient };
 
 export interface AdminOptions extends SecurityConfig {

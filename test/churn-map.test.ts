@@ -1,8 +1,8 @@
 /** A map for what comes and goes answers as any map does, however often it begins anew. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ChurnMap } from '../src/churn-map.js';
-import { seededRandom } from '../src/random.js';
+import { seededRandom } from '../src/runtime/random.js';
+import { ChurnMap } from '../src/util/churn-map.js';
 
 test('whatever comes and goes, it holds what a map holds, in the order of coming', () => {
   for (let seed = 1; seed <= 50; seed++) {

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import { test } from 'node:test';
-import { packageRoot } from '../src/rpc/package-root.js';
+import { packageRoot } from '../src/rpc/grpc/package-root.js';
 
 const ROOT = packageRoot();
 const PAGES = ['.', 'docs', 'bench', 'jepsen-style'].flatMap((folder) =>

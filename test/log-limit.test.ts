@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { destination } from 'pino';
-import { limitLog } from '../src/log-limit.js';
+import { limitLog } from '../src/runtime/log-rotation.js';
 
 const BYTES_MAX = 1000;
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { Queue } from '../src/queue.js';
+import { Queue } from '../src/util/queue.js';
 
 test('what goes in comes out in its order, whatever came and went before', () => {
   // Pushes so many, or takes so many out.

@@ -1,7 +1,7 @@
 /** The monotonic clock goes on while the machine sleeps, and takes no set clock for sleep. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { sleepCountingClock } from '../src/sleep-clock.js';
+import { sleepCountingClock } from '../src/runtime/suspend-aware-clock.js';
 
 class Machine {
   awake = 5000;

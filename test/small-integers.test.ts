@@ -5,12 +5,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
-import { ByteReader, ByteWriter, small } from '../src/bytes.js';
-import { placementService } from '../src/rpc/placement-wire.js';
-import { decodeTopology, encodeTopology } from '../src/rpc/topology-wire.js';
-import { generationOfNumbers } from '../src/slot/model/body.js';
-import { memberOf, nodeOf } from '../src/slot/model/descriptor.js';
+import { placementService } from '../src/rpc/placement/placement-wire.js';
+import { decodeTopology, encodeTopology } from '../src/rpc/placement/topology-wire.js';
 import { parseReclaimKey, reclaimKey } from '../src/slot/model/page-keys.js';
+import { memberOf, nodeOf } from '../src/slot/model/replica-descriptor.js';
+import { generationOfNumbers } from '../src/slot/model/value-body.js';
+import { ByteReader, ByteWriter, small } from '../src/util/bytes.js';
 
 setFlagsFromString('--allow-natives-syntax');
 const isSmall = new Function('value', 'return %IsSmi(value)') as (value: unknown) => boolean;

@@ -241,7 +241,7 @@ test('files and functions stay short enough to be read', () => {
   assert.deepEqual([...long, ...sources.flatMap(longFunctions)], []);
 });
 
-test('no list is spread into the arguments of a call: a long one overflows the stack (src/lists.ts)', () => {
+test('no list is spread into the arguments of a call: a long one overflows the stack (src/util/lists.ts)', () => {
   const probe = 'const a = Math.max(0, ...sizes(of([...keys])));\nlist.push([...keys], { ...one });';
   assert.deepEqual(spreadInto({ path: 'probe.ts', text: probe }), ['probe.ts: Math.max']);
   assert.deepEqual([...new Set(sources.flatMap(spreadInto))], SHORT_SPREADS);

@@ -4,7 +4,7 @@
  * Names are those of `redis-benchmark` (`key:000000012345`), so that either generator finds the other's keys. Each kind of value
  * has a prefix of its own: no command meets a key of another type.
  */
-import { hash14 } from '../../src/slot/model/hash.js';
+import { hash14 } from '../../src/slot/model/hash-slot.js';
 import type { LoadPlan, Target } from './plan.js';
 
 const DIGITS = 12;

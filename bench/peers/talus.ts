@@ -3,7 +3,7 @@
  * in async mode beside it.
  */
 import { waitUntil } from '../../jepsen-style/processes.js';
-import { hashRangeOfSlot } from '../../src/slot/model/hash.js';
+import { hashRangeOfSlot } from '../../src/slot/model/hash-slot.js';
 import { leadersBySlot, settledLeaders } from '../../test/cluster/leaders.js';
 import { run } from '../../test/cluster/processes.js';
 import { type ClusterOptions, TALUS, TalusCluster } from '../../test/cluster/talus-cluster.js';

@@ -2,7 +2,7 @@
  * What a workload is, and the part that all share: reading every key back through every node.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Random } from '../../src/random.js';
+import type { Random } from '../../src/runtime/random.js';
 import type { History } from '../history.js';
 import { PinnedClient, type Request, readRequest } from '../pinned-client.js';
 import type { Recorder } from '../recorder.js';

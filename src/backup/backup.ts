@@ -6,14 +6,14 @@
  *
  * **One cut through all slots.** After all states are there, each log is read to its end: what is restored later ends there. Then each is
  * read to its end once more. What a unit over several slots did in one of them by the first end, it had decided in its home before, so the
- * second reading has that (cut.ts).
+ * second reading has that (consistent-cut.ts).
  */
 
 import { userTables } from '../cluster/manager-table.js';
 import type { GroupInfo, Topology } from '../cluster/topology.js';
-import { type Env, pause } from '../env.js';
-import { maxOf, minOf } from '../lists.js';
-import { NotReadable } from '../rpc/backup-service.js';
+import { NotReadable } from '../rpc/services/backup-service.js';
+import { type Env, pause } from '../runtime/env.js';
+import { maxOf, minOf } from '../util/lists.js';
 import type { ClusterSource } from './cluster-source.js';
 import {
   type KeptLog,

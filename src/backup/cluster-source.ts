@@ -3,12 +3,12 @@
  */
 import { status } from '@grpc/grpc-js';
 import type { GroupInfo, NodeInfo, Topology } from '../cluster/topology.js';
-import { type Env, pause } from '../env.js';
-import { newestOf } from '../pm/home/founding.js';
-import { NotReadable, RemoteSlots } from '../rpc/backup-service.js';
-import { hostPort, type Security } from '../rpc/credentials.js';
-import { callFailure } from '../rpc/grpc-client.js';
-import { topologyAt } from '../rpc/topology-service.js';
+import { newestOf } from '../pm/initial-metadata.js';
+import { callFailure } from '../rpc/grpc/grpc-client.js';
+import { hostPort, type Security } from '../rpc/security/credentials.js';
+import { NotReadable, RemoteSlots } from '../rpc/services/backup-service.js';
+import { topologyAt } from '../rpc/services/topology-service.js';
+import { type Env, pause } from '../runtime/env.js';
 
 /** A slot that has no leader for this long ends the backup. What earlier runs have saved stays. */
 const LEADER_MS_MAX = 60_000;

@@ -5,7 +5,7 @@
  * For each slot it has at least one state, and the log from the oldest state on.
  */
 import type { Topology } from '../cluster/topology.js';
-import { decodeMeta, type StateMeta } from '../slot/state/record.js';
+import { decodeMeta, type StateMeta } from '../slot/state/record-codec.js';
 import type { BackupStore } from './store.js';
 
 /** A part of a pack. */

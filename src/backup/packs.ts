@@ -6,7 +6,7 @@
  * a day after the mark was last renewed, which a run does as long as it lives.
  */
 import { crc32c } from '@node-rs/crc32';
-import type { Env } from '../env.js';
+import type { Env } from '../runtime/env.js';
 import { PACKS, type Piece } from './manifest.js';
 import type { BackupStore } from './store.js';
 

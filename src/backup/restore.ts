@@ -1,5 +1,5 @@
 /**
- * Restores a backup as a cluster of one node, in a folder that `talus start` can run and `talus init` can adopt (adopt.ts): the node's engine and binlog are written as the node
+ * Restores a backup as a cluster of one node, in a folder that `talus start` can run and `talus init` can adopt (adopt-restored-cluster.ts): the node's engine and binlog are written as the node
  * itself would have left them, and the metadata is founded anew from the topology of that time.
  *
  * The node finds its slots with states and logs, elects itself, applies what is behind the states, and finishes what units over several slots
@@ -7,37 +7,37 @@
  */
 
 import { join } from 'node:path';
-import { u32 } from '../bytes.js';
 import type { GroupInfo, Topology } from '../cluster/topology.js';
-import type { Env } from '../env.js';
-import { pushAll } from '../lists.js';
+import { IDENTITY_FILE, identityRow, TOPOLOGY_FILE } from '../node/identity/data-directory.js';
+import { writeJson } from '../node/identity/json-files.js';
 import { descriptorOf } from '../node/replicas/new-members.js';
-import { IDENTITY_FILE, identityRow, TOPOLOGY_FILE } from '../node/world/data-folder.js';
-import { writeJson } from '../node/world/json-files.js';
 import { newId } from '../pm/catalog.js';
-import { wantedCopies, withCopies } from '../pm/copies/count.js';
-import { recovered } from '../pm/home/founding.js';
-import { writeMetadata } from '../pm/home/recover.js';
+import { recovered } from '../pm/initial-metadata.js';
+import { writeMetadata } from '../pm/recover-metadata.js';
+import { wantedCopies, withCopies } from '../pm/replicas/replica-count.js';
 import { EmbeddedStore } from '../pm/stores/embedded.js';
+import type { Env } from '../runtime/env.js';
 import { encodeMark } from '../slot/checkpoint/state-switch.js';
+import { keyInState, metaKey, nodeKey } from '../slot/model/key-encoding.js';
+import { timeOf } from '../slot/model/log-entry.js';
 import {
   encodeDescriptor,
   initialConfiguration,
   memberOf,
   type ReplicaDescriptor,
-} from '../slot/model/descriptor.js';
-import { timeOf } from '../slot/model/entry.js';
-import { keyInState, metaKey, nodeKey } from '../slot/model/keys.js';
-import { RowAssembler } from '../slot/snapshot/rows.js';
-import { encodeMeta } from '../slot/state/record.js';
+} from '../slot/model/replica-descriptor.js';
+import { RowAssembler } from '../slot/snapshot/row-stream.js';
+import { encodeMeta } from '../slot/state/record-codec.js';
 import type { Binlog, BinlogEntry, BinlogRecord } from '../storage/binlog/binlog.js';
 import { openBinlog } from '../storage/binlog/recovery.js';
+import { sealEngine } from '../storage/engine/checksum-engine.js';
 import type { Engine, EngineWrite } from '../storage/engine/engine.js';
-import { openEngineFolder } from '../storage/engine/folder.js';
-import { sealEngine } from '../storage/engine/sealed-engine.js';
+import { openEngineFolder } from '../storage/engine/engine-directory.js';
 import { nodeFiles } from '../storage/node-files.js';
-import { closedCut, type UnitStep, unitSteps } from './cut.js';
-import { EntryFrames } from './frames.js';
+import { u32 } from '../util/bytes.js';
+import { pushAll } from '../util/lists.js';
+import { closedCut, type UnitStep, unitSteps } from './consistent-cut.js';
+import { EntryFrames } from './entry-frames.js';
 import { type KeptSlot, type KeptState, type Manifest, metaOf } from './manifest.js';
 import { PackReader } from './packs.js';
 import type { BackupStore } from './store.js';

@@ -8,8 +8,8 @@
 import { readFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { type Env, pause } from '../env.js';
-import { decodeText } from '../written-by-people.js';
+import { decodeText } from '../runtime/config-parsing.js';
+import { type Env, pause } from '../runtime/env.js';
 
 export interface AwsKeys {
   readonly accessKeyId: string;

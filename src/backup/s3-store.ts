@@ -3,7 +3,7 @@
  *
  * Where an endpoint is named the bucket stands in the path, which all such servers understand; AWS itself wants it in the host's name.
  */
-import { type Env, pause } from '../env.js';
+import { type Env, pause } from '../runtime/env.js';
 import { type AwsCredentials, resolveRegion } from './s3-credentials.js';
 import { type S3Request, signed } from './s3-signature.js';
 import type { BackupStore } from './store.js';

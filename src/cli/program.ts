@@ -3,25 +3,25 @@
  * `talus status` both.
  */
 import { Command } from 'commander';
-import { packageVersion } from '../rpc/package-root.js';
-import { registerBackup } from './backup.js';
-import { registerBinlog } from './binlog.js';
-import { registerDoctor } from './doctor.js';
-import { registerExport } from './export.js';
-import { registerImport } from './import.js';
-import { registerInit } from './init.js';
-import { registerJoin } from './join.js';
-import { registerNode } from './node.js';
-import { registerOperations } from './operations.js';
-import { registerPm } from './pm.js';
-import { registerSlot } from './slot.js';
-import { registerStart } from './start.js';
-import { registerStatus } from './status.js';
-import { registerTable } from './table.js';
-import { registerTicket } from './ticket.js';
-import { registerTop } from './top.js';
-import { registerUser } from './user.js';
-import { registerVerify } from './verify.js';
+import { packageVersion } from '../rpc/grpc/package-root.js';
+import { registerOperations } from './admin/operations.js';
+import { registerSlot } from './admin/slots.js';
+import { registerTable } from './admin/tables.js';
+import { registerUser } from './admin/users.js';
+import { registerBackup } from './data-transfer/backup.js';
+import { registerExport } from './data-transfer/export.js';
+import { registerImport } from './data-transfer/import.js';
+import { registerBinlog } from './diagnostics/binlog.js';
+import { registerDoctor } from './diagnostics/doctor.js';
+import { registerStatus } from './diagnostics/status.js';
+import { registerTop } from './diagnostics/top.js';
+import { registerVerify } from './diagnostics/verify.js';
+import { registerNode } from './server/node.js';
+import { registerPm } from './server/pm.js';
+import { registerInit } from './setup/init.js';
+import { registerJoin } from './setup/join.js';
+import { registerTicket } from './setup/token-command.js';
+import { registerStart } from './start/start.js';
 
 export function talusProgram(): Command {
   const program = new Command('talus')

@@ -22,7 +22,7 @@ export interface CommandActivity {
   readonly calls: number;
   /** Failed calls, refused ones included. */
   readonly failed: number;
-  /** A sparse histogram: pairs of a bucket of latency-scale.ts and its number of calls. Blocking calls are not counted. */
+  /** A sparse histogram: pairs of a bucket of util/latency-histogram.ts and its number of calls. Blocking calls are not counted. */
   readonly latencies: readonly number[];
 }
 

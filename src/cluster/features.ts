@@ -6,7 +6,7 @@
  * because it would have to guess.
  *
  *   1  the first released version
- *   2  commands added since (commands/levels.ts)
+ *   2  commands added since (commands/core/feature-levels.ts)
  *   3  units over several slots share the keys that they only read
  *   4  a group that lost its majority may be recovered from a single member
  *   5  slots may be split and merged

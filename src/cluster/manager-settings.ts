@@ -1,6 +1,6 @@
 /**
  * Settings of what the placement manager does by itself. The keys are the same for a process of its own (pm/config.ts) and for
- * a node that carries it (node/world/config.ts).
+ * a node that carries it (node/config/config.ts).
  */
 import { z } from 'zod';
 

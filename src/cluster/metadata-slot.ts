@@ -1,5 +1,5 @@
 /**
- * The manager's metadata in a slot: its transactions, which are steps in the slot's log (slot/model/steps.ts), what a record is among the slot's rows,
+ * The manager's metadata in a slot: its transactions, which are steps in the slot's log (slot/model/internal-commands.ts), what a record is among the slot's rows,
  * and how the store (pm/stores/slot.ts) reaches the replica on its own node.
  *
  *   a transaction's reply   the revision after it; REFUSED: a compare did not hold, and nothing was done
@@ -8,7 +8,7 @@
  *
  * The rows are internal records of the slot's state: all in memory, in every checkpoint and snapshot, and seen by no client.
  */
-import { ByteReader, ByteWriter, packed } from '../bytes.js';
+import { ByteReader, ByteWriter, packed } from '../util/bytes.js';
 
 export const REFUSED = -1;
 

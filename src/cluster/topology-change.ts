@@ -2,7 +2,7 @@
  * The difference between two topologies, so that each node gets some bytes and not a hundred thousand slots when one copy moves. Pure:
  * `withChange(before, changeBetween(before, after))` is `after`.
  */
-import { grouped } from '../grouped.js';
+import { grouped } from '../util/group-by.js';
 import { FIRST_LEVEL, TABLE_CHANGES_LEVEL } from './features.js';
 import {
   changesNothing,

@@ -82,13 +82,13 @@ export interface TableInfo {
   /** More replicas than now were asked for: PM adds them as machines join. Absent: the table has what was asked for. */
   readonly replicasWanted?: number;
   readonly mode: 'quorum' | 'async';
-  /** `scrypt$N$r$p$salt$hash` (password.ts); undefined: no password is needed. */
+  /** `scrypt$N$r$p$salt$hash` (util/password.ts); undefined: no password is needed. */
   readonly passwordHash?: string;
   /** Hash of the previous password, which stays valid until it is dropped. */
   readonly olderPasswordHash?: string;
   /** Keys lie in the order of their names, and slots are split between them; absent: by hash. */
   readonly by?: 'range';
-  /** Where each slot's interval begins, by slot; absent: none was ever split (slot/model/layout.ts). */
+  /** Where each slot's interval begins, by slot; absent: none was ever split (slot/model/table-layout.ts). */
   readonly starts?: readonly Position[];
   /** Slots that are to be split. Their leaders carry it out, and clients of the keys that go are sent to the new slot. */
   readonly cuts?: readonly Cut[];
@@ -210,7 +210,7 @@ export interface TransferOrder {
   readonly toNodeId: number;
 }
 
-/** The node's side of its session with PM. rpc/placement-client.ts implements it, and so does the simulator. */
+/** The node's side of its session with PM. rpc/placement/placement-client.ts implements it, and so does the simulator. */
 export interface PlacementClient {
   /** Why there is no session with PM; empty while there is one, or nothing is known yet. */
   readonly trouble?: string;

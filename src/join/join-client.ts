@@ -7,12 +7,12 @@
 import { X509Certificate } from 'node:crypto';
 import { connect, type DetailedPeerCertificate, type TLSSocket } from 'node:tls';
 import { ChannelCredentials, Metadata, status } from '@grpc/grpc-js';
-import type { Env } from '../env.js';
-import { checkMember } from '../rpc/credentials.js';
-import { type CallerSecurity, callFailure, GrpcClient } from '../rpc/grpc-client.js';
-import { markOf } from './authority.js';
+import { type CallerSecurity, callFailure, GrpcClient } from '../rpc/grpc/grpc-client.js';
+import { checkMember } from '../rpc/security/credentials.js';
+import type { Env } from '../runtime/env.js';
+import { markOf } from './certificate-authority.js';
+import type { Ticket } from './join-token.js';
 import { type JoinRequest, type JoinResponse, joinService } from './join-wire.js';
-import type { Ticket } from './ticket.js';
 
 export interface Welcome extends JoinResponse {
   /** `host:port` of the manager that has answered. */

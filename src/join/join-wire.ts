@@ -1,6 +1,6 @@
 /** talus.join.v1.JoinService as both ends see it: how a new machine comes into a cluster. */
 import type { ServiceDefinition } from '@grpc/grpc-js';
-import { loadProto, serviceDefinition } from '../rpc/proto.js';
+import { loadProto, serviceDefinition } from '../rpc/grpc/proto.js';
 
 export interface JoinRequest {
   readonly secret: Buffer;

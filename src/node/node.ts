@@ -5,67 +5,68 @@
  * opens its disk, gets an identity from PM (saved before anything else happens), connects to its peers, and follows the topology. The topology is
  * saved too: a node that has an identity serves without PM.
  */
-import { invariant } from '../assert.js';
+
 import type { PlacementClient, Topology } from '../cluster/topology.js';
 import type { Connection, RequestHandler } from '../resp/connection.js';
 import type { Reply } from '../resp/reply.js';
-import { createCodec } from '../rpc/codec.js';
-import type { Lane, NodeId, PeerTransport } from '../rpc/transport.js';
-import { stateMachine } from '../scripting/machine.js';
-import { Checkpointer } from '../slot/checkpoint/checkpoint.js';
+import { createCodec } from '../rpc/codec/raft-codec.js';
+import type { Lane, NodeId, PeerTransport } from '../rpc/transport/transport.js';
+import { stateMachine } from '../scripting/state-machine.js';
+import { Checkpointer } from '../slot/checkpoint/checkpointer.js';
 import {
   appliedIn,
   finishInstalls,
   lastMarkedState,
   type StoredState,
   type StoredStates,
-} from '../slot/checkpoint/states.js';
+} from '../slot/checkpoint/stored-states.js';
 import type { Interval } from '../slot/model/position.js';
-import { Pump } from '../slot/pump.js';
-import { SharedPool } from '../slot/state/shared-pool.js';
+import { Pump } from '../slot/raft-scheduler.js';
+import { SharedPool } from '../slot/state/pool/shared-pool.js';
 import type { Binlog } from '../storage/binlog/binlog.js';
 import { decodeEntries, encodeEntries } from '../storage/binlog/record.js';
 import type { OpenedBinlog } from '../storage/binlog/recovery.js';
 import type { ViewableEngine } from '../storage/engine/read-view.js';
-import { Channels } from './channels/channels.js';
-import { Access } from './clients/access.js';
-import { NewDatabases } from './clients/new-databases.js';
-import { SharedScripts } from './clients/scripts.js';
+import { invariant } from '../util/assert.js';
+import { Access } from './clients/auth/password-verifier.js';
+import { Users } from './clients/auth/users.js';
+import { NewDatabases } from './clients/database-creator.js';
+import { SharedScripts } from './clients/script-manager.js';
 import { ClientSession, type Port, type SessionHost } from './clients/session.js';
-import type { ServingView } from './clients/session-host.js';
-import { Users } from './clients/users.js';
+import type { ServingView } from './clients/session-deps.js';
+import type { NodeSettings } from './config/settings.js';
 import { ConsistencyChecker } from './consistency/checker.js';
+import { DiskWatch, sampleSpaceDuringStart } from './disk/disk-monitor.js';
 import { openNodeBinlog } from './disk/open-binlog.js';
 import { openNodeEngine } from './disk/open-engine.js';
-import { DiskWatch, sampleSpaceDuringStart } from './disk/watch.js';
-import { Tracer } from './measures/tracer.js';
+import { IDENTITY_FILE, type Identity, identityRow, TOPOLOGY_FILE } from './identity/data-directory.js';
+import { fileKeeper, readJson, registrationKey, writeJson } from './identity/json-files.js';
+import type { NodeSlot } from './node-slot.js';
 import { ClusterClock } from './peers/cluster-clock.js';
 import { HealthMonitor } from './peers/health-monitor.js';
 import { HeartbeatContent } from './peers/heartbeat-content.js';
+import { deliver, type Receivers, tellDown } from './peers/message-dispatch.js';
 import { NodeHeartbeat } from './peers/node-heartbeat.js';
 import { Outbox } from './peers/outbox.js';
-import { deliver, type Receivers, tellDown } from './peers/peer-messages.js';
 import { Reporter } from './peers/reporter.js';
+import { Channels } from './pubsub/pubsub.js';
+import { handAllOver } from './replicas/drain-leaderships.js';
+import { MembershipReconciler } from './replicas/group-maintenance.js';
 import { ManagerReplica } from './replicas/manager-replica.js';
-import { MembershipReconciler } from './replicas/membership-reconciler.js';
 import { Readiness } from './replicas/readiness.js';
 import { Replicas } from './replicas/replicas.js';
-import { handAllOver } from './replicas/resignation.js';
 import { Snapshots } from './replicas/snapshots.js';
 import { Forwarder } from './routing/forwarder.js';
-import { Leaders } from './routing/leaders.js';
+import { Leaders } from './routing/leader-cache.js';
 import { Router } from './routing/router.js';
 import { SessionQueue } from './routing/session-queue.js';
-import { Units } from './units/units.js';
-import { IDENTITY_FILE, type Identity, identityRow, TOPOLOGY_FILE } from './world/data-folder.js';
-import { fileKeeper, readJson, registrationKey, writeJson } from './world/json-files.js';
-import { nodesOf, peersOf } from './world/members.js';
-import type { NodeSlot } from './world/node-slot.js';
-import { RoutingTopology } from './world/routing-topology.js';
-import type { NodeSettings } from './world/settings.js';
-import { TopologyView } from './world/topology.js';
-import { TopologyFile } from './world/topology-file.js';
-import type { NodeObserver, NodeWorld } from './world/world.js';
+import type { NodeObserver, NodeWorld } from './runtime.js';
+import { Tracer } from './stats/tracer.js';
+import { nodesOf, peersOf } from './topology/members.js';
+import { RoutingTopology } from './topology/routing-topology.js';
+import { TopologyFile } from './topology/topology-file.js';
+import { TopologyView } from './topology/topology-view.js';
+import { Units } from './txn/dist-txn-manager.js';
 
 export type { Identity };
 

@@ -3,22 +3,27 @@
  * the detection of rollbacks, and the discovery of peers that have moved.
  */
 import type { Boot } from '../cluster/topology.js';
-import { type Env, every, type Timer } from '../env.js';
-import { AddressBook } from '../rpc/address-book.js';
-import type { ExchangeHandler } from '../rpc/address-service.js';
-import { hostPort, type Security } from '../rpc/credentials.js';
-import { Discovery } from '../rpc/discovery.js';
-import { GrpcTransport } from '../rpc/grpc-transport.js';
-import type { TransportLimits } from '../rpc/limits.js';
-import { carriedManagers, isWildcard, managerAddress, ownManagerAddress } from '../rpc/manager-addresses.js';
-import type { GrpcPlacementClient, PlacementClientOptions } from '../rpc/placement-client.js';
+import {
+  carriedManagers,
+  isWildcard,
+  managerAddress,
+  ownManagerAddress,
+} from '../rpc/placement/manager-addresses.js';
+import type { GrpcPlacementClient, PlacementClientOptions } from '../rpc/placement/placement-client.js';
+import { hostPort, type Security } from '../rpc/security/credentials.js';
+import type { ExchangeHandler } from '../rpc/services/address-service.js';
+import { Discovery } from '../rpc/services/discovery.js';
+import { AddressBook } from '../rpc/transport/address-book.js';
+import { GrpcTransport } from '../rpc/transport/grpc-transport.js';
+import type { TransportLimits } from '../rpc/transport/limits.js';
+import { type Env, every, type Timer } from '../runtime/env.js';
 import { nodeFiles } from '../storage/node-files.js';
-import { addressOf } from './disk/admission.js';
+import type { NodeConfig } from './config/config.js';
+import { addressOf } from './disk/data-directory-check.js';
+import { raiseBoot } from './identity/data-directory.js';
+import { RollbackGuard } from './identity/rollback-guard.js';
+import { bootFileIdIn, RunHistory, TICK_INTERVAL_MS } from './identity/run-history.js';
 import type { Identity, Node } from './node.js';
-import type { NodeConfig } from './world/config.js';
-import { raiseBoot } from './world/data-folder.js';
-import { RollbackGuard } from './world/rollback-guard.js';
-import { bootFileIdIn, RunHistory, TICK_INTERVAL_MS } from './world/run-history.js';
 
 export interface PresenceParts {
   readonly config: NodeConfig;

@@ -6,13 +6,14 @@
  * After a conflict or an unknown outcome the store is read back: the write has happened if the cluster record has its `commitId`.
  *
  * Commits run one after another. The copy only moves forward, by revision, and keeps answering reads while the store is unreachable. A store that
- * `talus pm move` has marked (home/mark.ts) has no state to read or to change. A damaged store, which lacks one of a table's records, is not
+ * `talus pm move` has marked (pm/migration/migration-state.ts) has no state to read or to change. A damaged store, which lacks one of a table's records, is not
  * changed either; reads are then answered from the last complete state, if there was one.
  */
-import { invariant } from '../assert.js';
-import type { Env } from '../env.js';
+
+import type { Env } from '../runtime/env.js';
+import { invariant } from '../util/assert.js';
 import { PmError } from './errors.js';
-import { markError } from './home/mark.js';
+import { markError } from './migration/migration-state.js';
 import {
   applyChange,
   type Change,

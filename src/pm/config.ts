@@ -3,7 +3,7 @@
  */
 import { z } from 'zod';
 import { managerSettings } from '../cluster/manager-settings.js';
-import { ADDRESS, HOST } from '../written-by-people.js';
+import { ADDRESS, HOST } from '../runtime/config-parsing.js';
 
 const port = z.int().min(0).max(65535);
 

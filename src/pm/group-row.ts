@@ -7,8 +7,9 @@
  *
  * The first form is all that earlier versions wrote.
  */
-import { invariant } from '../assert.js';
+
 import type { GroupInfo, GroupMember, Recovery } from '../cluster/topology.js';
+import { invariant } from '../util/assert.js';
 
 type ChangedRow = readonly [initial: readonly number[], ...desired: number[]];
 type RecoveredRow = readonly [initial: readonly number[], ...desired: number[], recovery: readonly number[]];

@@ -8,41 +8,41 @@
  * Only the leading PM's manager acts; the others keep a copy of the metadata and answer reads.
  */
 
-import { invariant } from '../assert.js';
 import { tableOfNumber } from '../cluster/databases.js';
 import { desiredNodeIds } from '../cluster/group-members.js';
 import type { NodeInfo, NodeReport, Topology } from '../cluster/topology.js';
-import { type Env, pause, type Timer } from '../env.js';
-import type { AdminCluster } from '../rpc/admin-wire.js';
-import { Balancer, preferredNodeIds } from './balancer.js';
-import { Bootstrap } from './bootstrap.js';
+import type { AdminCluster } from '../rpc/admin/admin-wire.js';
+import { type Env, pause, type Timer } from '../runtime/env.js';
+import { invariant } from '../util/assert.js';
 import { Catalog, type CatalogOptions } from './catalog.js';
 import { divergedReplicas } from './consistency/mismatches.js';
-import { copyGrowth } from './copies/growth.js';
-import { SlotRecovery } from './copies/recovery.js';
-import { renewals } from './copies/renewals.js';
-import { Repairs } from './copies/repairs.js';
-import { endingCertificates, type Risk, risksOf } from './copies/risks.js';
+import { Bootstrap } from './default-table-bootstrap.js';
 import { PmError } from './errors.js';
 import { HealthView } from './health/health-view.js';
 import { networkRisks } from './health/network-risks.js';
+import { endingCertificates, type Risk, risksOf } from './health/risks.js';
 import { StalledOperations } from './health/stalled-operations.js';
-import { Home } from './home/home.js';
-import { markText } from './home/mark.js';
+import { Balancer, preferredNodeIds } from './leader-balancer.js';
+import { Home } from './migration/manager-side.js';
+import { markText } from './migration/migration-state.js';
 import { type ClusterRecord, type NodeRecord, type State, slotNamed, topologyOf } from './model.js';
-import { Mover } from './moves/mover.js';
-import { Operations } from './moves/operations.js';
-import { NewestMetadata } from './newest-metadata.js';
-import { NodeChanges } from './nodes/changes.js';
-import { MissingNodes } from './nodes/missing.js';
+import { Rivals } from './nodes/foreign-cluster-guard.js';
+import { MissingNodes } from './nodes/missing-nodes.js';
+import { NodeChanges } from './nodes/node-changes.js';
 import { hasBoot, isSameNode, knownNode, type Registration, registered } from './nodes/registration.js';
 import { NodeRegistry, type NodeSession } from './nodes/registry.js';
-import { Rivals } from './nodes/rivals.js';
 import { rollbackRisks } from './nodes/rollback-risks.js';
+import { Operations } from './operations/operations.js';
+import { Mover } from './operations/replica-mover.js';
 import { type PasswordHashing, Passwords } from './passwords.js';
-import { Planning } from './planning.js';
-import { Growth, type GrowthLimits } from './slots/growth.js';
-import { SlotChanges } from './slots/slot-changes.js';
+import { Planning } from './planner-loop.js';
+import { Repairs } from './replicas/dead-node-replacement.js';
+import { renewals } from './replicas/rebuild-corrupt.js';
+import { SlotRecovery } from './replicas/unsafe-recovery.js';
+import { copyGrowth } from './replicas/up-replicate.js';
+import { Growth, type GrowthLimits } from './slots/auto-split.js';
+import { SlotChanges } from './slots/split-merge-planner.js';
+import { NewestMetadata } from './stale-metadata-guard.js';
 import type { MetadataStore, StoreCompare } from './store.js';
 import {
   creationOf,
@@ -275,7 +275,7 @@ export class Manager {
 
   /**
    * Sets the desired number of replicas of each slot: `replicas`, or as many as there are machines for until others join
-   * (copies/count.ts). The slots' leaders carry it out. Asking for the same again changes nothing.
+   * (pm/replicas/replica-count.ts). The slots' leaders carry it out. Asking for the same again changes nothing.
    */
   async setReplicas(name: string, replicas: number): Promise<State> {
     checkReplicas(replicas);

@@ -8,7 +8,7 @@
  *   - A table's records hold its groups, with initial voters and desired members; they are written before any node gets them.
  *   - The initial voters never change. A group's incarnations are numbered in the transaction that first desires them.
  */
-import { invariant } from '../assert.js';
+
 import { databaseNumber } from '../cluster/databases.js';
 import { FEATURE_LEVEL, FIRST_LEVEL, TABLE_CHANGES_LEVEL } from '../cluster/features.js';
 import {
@@ -19,10 +19,11 @@ import {
   type Topology,
   type UserInfo,
 } from '../cluster/topology.js';
-import { minOf, pushAll } from '../lists.js';
+import { invariant } from '../util/assert.js';
+import { minOf, pushAll } from '../util/lists.js';
 import { PmError } from './errors.js';
-import type { MoveMark } from './home/mark.js';
-import type { Operation } from './moves/operation.js';
+import type { MoveMark } from './migration/migration-state.js';
+import type { Operation } from './operations/operation.js';
 import type { StoreRecord, StoreWrite } from './store.js';
 import { type ChangeCounts, decodeTables, isInParts, tableDeletes, tableWrites } from './table-records.js';
 

@@ -7,14 +7,15 @@
  * Table default can also get its password from PM's configuration. The hash of the one that was last applied is kept in the
  * cluster record: a restart with the same password doesn't undo what an operator has changed since.
  */
-import { invariant } from '../assert.js';
+
 import { databaseNumber } from '../cluster/databases.js';
 import type { TableInfo } from '../cluster/topology.js';
-import type { Log } from '../env.js';
+import type { Log } from '../runtime/env.js';
+import { invariant } from '../util/assert.js';
 import type { Catalog } from './catalog.js';
 import { PmError } from './errors.js';
 import { type ClusterRecord, DEFAULT_TABLE_NAME, type State, tableNamed } from './model.js';
-import type { NewestMetadata } from './newest-metadata.js';
+import type { NewestMetadata } from './stale-metadata-guard.js';
 import { checkPassword, refuseManagerTable } from './validate.js';
 
 export interface PasswordHashing {

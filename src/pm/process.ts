@@ -4,15 +4,16 @@
  * What the operator got wrong (a port in use, a folder that cannot be written, a bad option) rejects with an Error of one line. A temporary fault,
  * such as an unreachable etcd, is waited out.
  */
-import { silentLog } from '../env.js';
-import { refuseLiveOwner } from '../folder-lock.js';
-import { keepCertificate, renewCertificate } from '../join/renewal.js';
-import { openProcessFolder, type ProcessFolder, stopSignal } from '../process.js';
-import { requireSafeListen, type Security, securityOf } from '../rpc/credentials.js';
-import { requireFreePort } from '../rpc/port-check.js';
-import { followSecretFiles } from '../rpc/secret-files.js';
-import { tellPmAddress } from '../rpc/topology-service.js';
-import { systemEnv } from '../system-env.js';
+
+import { keepCertificate, renewCertificate } from '../join/certificate-renewal.js';
+import { requireFreePort } from '../rpc/net/port-check.js';
+import { requireSafeListen, type Security, securityOf } from '../rpc/security/credentials.js';
+import { followSecretFiles } from '../rpc/security/secret-files.js';
+import { tellPmAddress } from '../rpc/services/topology-service.js';
+import { refuseLiveOwner } from '../runtime/directory-lock.js';
+import { silentLog } from '../runtime/env.js';
+import { openProcessFolder, type ProcessFolder, stopSignal } from '../runtime/process.js';
+import { systemEnv } from '../runtime/system-env.js';
 import type { PmConfig } from './config.js';
 import { type Pm, startPmServer } from './server.js';
 import { openStore } from './stores/open.js';

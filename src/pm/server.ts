@@ -1,5 +1,5 @@
 /**
- * PM put together: store, manager, leadership, and the gRPC and HTTP ports. A PM process (process.ts) and a node (in-node.ts) both start it,
+ * PM put together: store, manager, leadership, and the gRPC and HTTP ports. A PM process (process.ts) and a node (built-in.ts) both start it,
  * and hand in the store and the environment, as tests do.
  */
 import { Server } from '@grpc/grpc-js';
@@ -7,35 +7,35 @@ import { ReflectionService } from '@grpc/reflection';
 import { HealthImplementation } from 'grpc-health-check';
 import type { managerSettings } from '../cluster/manager-settings.js';
 import type { NodeInfo } from '../cluster/topology.js';
-import type { Env } from '../env.js';
-import { hashPassword, verifyPassword } from '../password.js';
-import { type ExchangeHandler, exchangeAddresses, serveAddresses } from '../rpc/address-service.js';
-import { AdminClient } from '../rpc/admin-client.js';
-import { ADMIN_SERVICE, type AdminCluster, loadAdminProto } from '../rpc/admin-wire.js';
-import { hostPort, isLoopback, type Security } from '../rpc/credentials.js';
-import { MESSAGE_BYTES_MAX } from '../rpc/grpc-client.js';
-import { type GrpcListener, listenGrpc } from '../rpc/grpc-listener.js';
-import { managerAddresses, reachableHost } from '../rpc/manager-addresses.js';
-import { moveService } from '../rpc/move-client.js';
-import { type OpsHttp, type OpsHttpOptions, startOpsHttp } from '../rpc/ops-http.js';
-import { loadPlacementProto } from '../rpc/placement-wire.js';
-import { loadProto, serviceDefinition } from '../rpc/proto.js';
-import type { ShownCertificate } from '../rpc/tls-beside.js';
-import type { tellPmAddress } from '../rpc/topology-service.js';
-import { type BoardSite, boardSite } from './board/site.js';
+import { AdminClient } from '../rpc/admin/admin-client.js';
+import { ADMIN_SERVICE, type AdminCluster, loadAdminProto } from '../rpc/admin/admin-wire.js';
+import { moveService } from '../rpc/admin/move-client.js';
+import { MESSAGE_BYTES_MAX } from '../rpc/grpc/grpc-client.js';
+import { type GrpcListener, listenGrpc } from '../rpc/grpc/grpc-listener.js';
+import { loadProto, serviceDefinition } from '../rpc/grpc/proto.js';
+import { type OpsHttp, type OpsHttpOptions, startOpsHttp } from '../rpc/http/ops-http.js';
+import type { ShownCertificate } from '../rpc/http/same-port-tls.js';
+import { managerAddresses, reachableHost } from '../rpc/placement/manager-addresses.js';
+import { loadPlacementProto } from '../rpc/placement/placement-wire.js';
+import { hostPort, isLoopback, type Security } from '../rpc/security/credentials.js';
+import { type ExchangeHandler, exchangeAddresses, serveAddresses } from '../rpc/services/address-service.js';
+import type { tellPmAddress } from '../rpc/services/topology-service.js';
+import type { Env } from '../runtime/env.js';
+import { hashPassword, verifyPassword } from '../util/password.js';
 import type { PmConfig } from './config.js';
 import { verifyHandler } from './consistency/verify-call.js';
+import { type BoardSite, boardSite } from './dashboard/setup.js';
 import { askForLeader, LeaderSearch } from './health/leader-search.js';
-import { type HomeService, homeHandlers, settingsOf } from './home/service.js';
-import { Leadership } from './leader.js';
+import { Leadership } from './leadership.js';
 import { Manager, type ManagerOptions } from './manager.js';
+import { type HomeService, homeHandlers, settingsOf } from './migration/service.js';
 import type { ClusterRecord } from './model.js';
 import { adminHandlers } from './services/admin.js';
-import { Calls } from './services/calls.js';
+import { Calls } from './services/call-dispatcher.js';
 import { type Health, healthOf } from './services/health.js';
 import { type JoinFiles, type JoinOptions, Joins } from './services/joins.js';
 import { type PlacementOptions, placementHandlers } from './services/placement.js';
-import type { GrowthLimits } from './slots/growth.js';
+import type { GrowthLimits } from './slots/auto-split.js';
 import type { MetadataStore } from './store.js';
 
 /** The server's settings: from the configuration of a PM process, or of a node that carries the manager. */

@@ -18,9 +18,9 @@
  * written whole. So a table has at most about ten, few enough for one transaction of etcd, and a changed slot is rewritten about ten times.
  */
 
-import { invariant } from '../assert.js';
 import { type TableChange, tableChangeBetween, withTableChange } from '../cluster/table-change.js';
 import type { Position, TableInfo } from '../cluster/topology.js';
+import { invariant } from '../util/assert.js';
 import { PmError } from './errors.js';
 import { decodeGroupRow, encodeGroupRow, type GroupRow } from './group-row.js';
 import type { StoreRecord, StoreWrite } from './store.js';
@@ -109,7 +109,7 @@ export function decodeTables(stored: StoredTables): readonly TableInfo[] {
     .sort((a, b) => a.tableId - b.tableId);
 }
 
-/** The table's own record comes last: where records are written one by one (home/recover.ts), no reader finds it without its parts. */
+/** The table's own record comes last: where records are written one by one (recover-metadata.ts), no reader finds it without its parts. */
 function wholeWrites(table: TableInfo): readonly StoreWrite[] {
   const rows = table.groups.map(encodeGroupRow);
   const parts = partKeys(table).map((key, at): StoreWrite => {

@@ -1,7 +1,7 @@
 /**
  * The changes that make a table or a numbered database, give its slots more replicas or fewer, and drop it. Pure.
  */
-import { invariant } from '../assert.js';
+
 import { DATABASES_MAX, tableOfNumber } from '../cluster/databases.js';
 import { desiredMembers, desiredNodeIds, hasMember, INCARNATION_MAX } from '../cluster/group-members.js';
 import {
@@ -11,11 +11,9 @@ import {
   type NodeInfo,
   type TableInfo,
 } from '../cluster/topology.js';
-import type { GroupLeadership } from './balance.js';
-import { copiesFor, homesFor, wantedCopies, withCopies } from './copies/count.js';
-import { type CopiesView, refuseWithoutMajority } from './copies/quorum.js';
-import { planResize } from './copies/resize.js';
+import { invariant } from '../util/assert.js';
 import { PmError } from './errors.js';
+import type { GroupLeadership } from './leader-balance-plan.js';
 import {
   type Change,
   DEFAULT_TABLE_NAME,
@@ -25,8 +23,11 @@ import {
   tableNamed,
   takesCopies,
 } from './model.js';
-import { placesOf, planPlacement, replicasByNode } from './plan.js';
-import { refuseOlderNodes } from './slots/slots-left.js';
+import { placesOf, planPlacement, replicasByNode } from './replica-placement.js';
+import { type CopiesView, refuseWithoutMajority } from './replicas/quorum.js';
+import { copiesFor, homesFor, wantedCopies, withCopies } from './replicas/replica-count.js';
+import { planResize } from './replicas/resize.js';
+import { refuseOlderNodes } from './slots/split-merge-progress.js';
 import { type NewTable, refuseManagerTable } from './validate.js';
 
 export interface TableDefaults {

@@ -2,9 +2,9 @@
 
 import type { Topology } from '../cluster/topology.js';
 import { changeBetween } from '../cluster/topology-change.js';
-import type { SessionResponse } from '../rpc/placement-wire.js';
-import { encodeTopologyChange } from '../rpc/topology-change-wire.js';
-import { encodeTopology } from '../rpc/topology-wire.js';
+import type { SessionResponse } from '../rpc/placement/placement-wire.js';
+import { encodeTopologyChange } from '../rpc/placement/topology-change-wire.js';
+import { encodeTopology } from '../rpc/placement/topology-wire.js';
 
 interface Made {
   readonly before: Topology | undefined;

@@ -6,11 +6,11 @@
  */
 import { USERS_LEVEL } from '../cluster/features.js';
 import type { UserChange, UserInfo } from '../cluster/topology.js';
-import type { Log } from '../env.js';
+import type { Log } from '../runtime/env.js';
 import type { Catalog } from './catalog.js';
 import { PmError } from './errors.js';
 import { type Change, DEFAULT_TABLE_NAME, type State, tableNamed, topologyOf } from './model.js';
-import type { NewestMetadata } from './newest-metadata.js';
+import type { NewestMetadata } from './stale-metadata-guard.js';
 
 /** All users are sent with each topology, and are one record of the store. */
 const USERS_MAX = 1000;

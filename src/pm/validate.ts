@@ -7,7 +7,7 @@ import { DATABASES_MAX } from '../cluster/databases.js';
 import { REPLICAS_MAX } from '../cluster/manager-settings.js';
 import { isManagerTable } from '../cluster/manager-table.js';
 import type { NodeInfo } from '../cluster/topology.js';
-import { HASH_SLOTS } from '../slot/model/hash.js';
+import { HASH_SLOTS } from '../slot/model/hash-slot.js';
 import { PmError } from './errors.js';
 
 export interface NewTable {

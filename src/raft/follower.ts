@@ -7,7 +7,7 @@
  * time-out, only when its leader said so and nothing is left to save, commit or apply; any other message wakes it.
  */
 import { type Index, type MemberId, type Message, NOBODY, type Term } from './message.js';
-import { ForwardedReads } from './read.js';
+import { ForwardedReads } from './read-index.js';
 import type { Departure, State } from './state.js';
 
 type From<K extends Message['kind']> = Extract<Message, { kind: K }>;

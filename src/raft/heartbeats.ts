@@ -11,7 +11,7 @@ import { isJoint } from './membership.js';
 import type { MemberId } from './message.js';
 import type { Progress } from './progress.js';
 import type { Rest } from './quiescence.js';
-import type { ReadRounds } from './read.js';
+import type { ReadRounds } from './read-index.js';
 import type { Replication } from './replication.js';
 import type { Body, State } from './state.js';
 

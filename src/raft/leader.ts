@@ -7,19 +7,20 @@
  * steps down, by the clock and not by the number of ticks; one that is no voter only hands over.
  * It sleeps only when a quorum sleeps with it and all that can be reached does; asleep it has no lease, doesn't ask whether it
  * still leads, and answers no read before it has asked.
- * Left out: what goes to whom (replication.ts), reads (read.ts), transfer's own life (transfer.ts), sleep's (quiescence.ts).
+ * Left out: what goes to whom (replication.ts), reads (read-index.ts), transfer's own life (leadership-transfer.ts), sleep's (quiescence.ts).
  */
+
+import { bytesOfTerm } from './entry-cache.js';
 import { Heartbeats } from './heartbeats.js';
+import { Transfer } from './leadership-transfer.js';
 import { encodeMembershipStep, isVoter, membersOf, planMembership } from './membership.js';
 import { type Entry, type Index, type MemberId, type Message, NOBODY } from './message.js';
 import { Rest } from './quiescence.js';
 import { quorumValue } from './quorum.js';
-import { ReadRounds } from './read.js';
+import { ReadRounds } from './read-index.js';
 import type { ConfigurationChange, ProposeResult } from './ready.js';
 import { Replication } from './replication.js';
 import type { Body, Departure, State } from './state.js';
-import { bytesOfTerm } from './tail.js';
-import { Transfer } from './transfer.js';
 
 export type ConfigurationResult = ProposeResult | { kind: 'refused'; why: string };
 

@@ -13,11 +13,11 @@
  *
  * Left out: the disk (the driver's), and who may append what (the roles').
  */
-import { invariant } from '../assert.js';
+import { invariant } from '../util/assert.js';
+import { entryBytes, MemoryTail } from './entry-cache.js';
 import type { Entry, Index, SnapshotMark, Term } from './message.js';
 import type { LogStart, RaftSettings } from './ready.js';
-import { entryBytes, MemoryTail } from './tail.js';
-import { TermRuns } from './terms.js';
+import { TermRuns } from './term-runs.js';
 
 interface HandedBatch {
   readonly first: Index;

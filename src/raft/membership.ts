@@ -10,8 +10,8 @@
  * Invariants: member lists are sorted and free of repeats; a learner is no voter, in either half; `votersOutgoing` is
  * non-empty in a joint configuration only; learnersNext is a part of votersOutgoing.
  */
-import { invariant } from '../assert.js';
-import { ByteReader, ByteWriter, FormatError } from '../bytes.js';
+import { invariant } from '../util/assert.js';
+import { ByteReader, ByteWriter, FormatError } from '../util/bytes.js';
 import { type Configuration, type MemberId, NOBODY } from './message.js';
 import type { ConfigurationChange } from './ready.js';
 

@@ -8,8 +8,8 @@
  * Invariants: 0 <= match < next; in replicate state every entry of [match + 1, next - 1] is in flight.
  * Left out: what to send; replication.ts does that.
  */
-import { invariant } from '../assert.js';
-import { AnswerTimes } from './answer-times.js';
+import { invariant } from '../util/assert.js';
+import { AnswerTimes } from './ack-latency.js';
 import type { Index, MemberId } from './message.js';
 
 const NEVER = Number.NEGATIVE_INFINITY;

@@ -5,13 +5,13 @@
  * It never waits and never throws, except for a broken invariant.
  *
  * Invariants: the term never falls; a role is left before the next is entered, and leaves no read unanswered; one leader a
- * term. Save, then say: see saves.ts.
+ * term. Save, then say: see hard-state-tracker.ts.
  * Left out: the moving of snapshots' bytes.
  */
-import { invariant } from '../assert.js';
-import { aloneStep, countsAlone } from './alone.js';
+import { invariant } from '../util/assert.js';
 import { Candidate } from './candidate.js';
 import { Follower } from './follower.js';
+import { Saves } from './hard-state-tracker.js';
 import { type ConfigurationResult, Leader } from './leader.js';
 import { configurationAfter, membersOf } from './membership.js';
 import {
@@ -33,10 +33,10 @@ import type {
   RaftStatus,
   Ready,
 } from './ready.js';
-import { Saves } from './saves.js';
-import { Shown } from './shown.js';
-import { answerStale } from './stale.js';
+import { Shown } from './soft-state.js';
+import { answerStale } from './stale-term.js';
 import { type Departure, State } from './state.js';
+import { aloneStep, countsAlone } from './unsafe-recovery.js';
 import { answerVote, refuseVote } from './vote.js';
 import { VoteGuard } from './vote-guard.js';
 

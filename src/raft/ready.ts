@@ -12,7 +12,7 @@
  *   4. when entries are applied: `applied(index)`.
  * Several Readys may be between 2 and 3 at once; the binlog keeps their order.
  */
-import type { Random } from '../random.js';
+import type { Random } from '../runtime/random.js';
 import type {
   Configuration,
   Entry,

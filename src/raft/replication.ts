@@ -9,12 +9,12 @@
  * a time.
  * Left out: counting the acknowledgements (leader.ts), moving the snapshot's bytes (the driver).
  */
-import { invariant } from '../assert.js';
+import { invariant } from '../util/assert.js';
 import { DeferredFollowers } from './deferred-followers.js';
+import { entryBytes } from './entry-cache.js';
 import type { Entry, Index, MemberId, Message } from './message.js';
 import { type PeerProgress, Progress } from './progress.js';
 import type { Body, State } from './state.js';
-import { entryBytes } from './tail.js';
 
 export class Replication {
   readonly peers = new Map<MemberId, Progress>();

@@ -4,8 +4,9 @@
  * Invariants: the term never falls; within a term the vote, once given, never changes; nowMs never goes back.
  * Left out: how one role follows another; raft.ts decides that.
  */
-import { invariant } from '../assert.js';
-import type { Random } from '../random.js';
+
+import type { Random } from '../runtime/random.js';
+import { invariant } from '../util/assert.js';
 import { LeasePromise } from './lease-promise.js';
 import { RaftLog } from './log.js';
 import { isVoter } from './membership.js';

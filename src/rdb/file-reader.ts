@@ -8,13 +8,13 @@
  * string that is still arriving.
  */
 
-import { isModuleKind } from '../module-kinds.js';
-import { beginArray } from './array-value.js';
+import { isModuleKind } from '../util/module-kinds.js';
 import { Crc64 } from './crc64.js';
 import { Input, MalformedValue, ShortInput } from './input.js';
 import { MODULE_TYPE, moduleParts, readModuleId, skipElement } from './module-value.js';
-import { readTemplate, type Templates } from './read-template.js';
+import { readTemplate, type Templates } from './read-hash-template.js';
 import { type NextPart, readValueOf } from './read-value.js';
+import { beginArray } from './skip-array.js';
 import { readLength, readString } from './strings.js';
 import { LATEST_MS, type Part } from './value.js';
 

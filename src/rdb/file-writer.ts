@@ -1,7 +1,7 @@
 /**
  * Writes what file-reader.ts reads, for Redis 7.0 and later: each item as it comes, and the checksum over all of it.
  */
-import { ByteWriter } from '../bytes.js';
+import { ByteWriter } from '../util/bytes.js';
 import { Crc64 } from './crc64.js';
 import { writeLength, writeString } from './strings.js';
 import { timeBytes } from './write-stream.js';

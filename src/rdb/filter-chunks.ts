@@ -6,8 +6,8 @@
  *                f64 bits an element | u32 hashes | u64 capacity | u8 log2 of the bits
  *   cuckoo head  u64 elements | u64 buckets | u64 deleted | u64 filters | u16 places in a bucket | u16 moves | u16 growth
  */
-import type { ModuleKind } from '../module-kinds.js';
-import { ElementReader } from './element-reader.js';
+import type { ModuleKind } from '../util/module-kinds.js';
+import { ElementReader } from './module-element-reader.js';
 import type { ModuleElement, Part } from './value.js';
 
 const COMMANDS: Readonly<Partial<Record<ModuleKind, string>>> = {

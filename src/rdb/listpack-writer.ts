@@ -1,6 +1,6 @@
-/** Writes a listpack, the layout that compact.ts reads. Numbers take one, five or nine bytes: Redis knows more sizes, and reads all. */
-import { ByteWriter } from '../bytes.js';
-import { backLengthBytes } from './compact.js';
+/** Writes a listpack, the layout that compact-encodings.ts reads. Numbers take one, five or nine bytes: Redis knows more sizes, and reads all. */
+import { ByteWriter } from '../util/bytes.js';
+import { backLengthBytes } from './compact-encodings.js';
 
 const UNCOUNTED = 0xffff;
 const HEAD_BYTES = 6;

@@ -7,8 +7,8 @@
  *             3 f32 | 4 f64
  *             5 string
  */
-import type { ByteWriter } from '../bytes.js';
-import { isModuleKind, type ModuleKind } from '../module-kinds.js';
+import type { ByteWriter } from '../util/bytes.js';
+import { isModuleKind, type ModuleKind } from '../util/module-kinds.js';
 import { type Input, MalformedValue, ShortInput } from './input.js';
 import { readLength, readLong, readString, writeLength, writeLong, writeString } from './strings.js';
 import type { ModuleElement, Part } from './value.js';

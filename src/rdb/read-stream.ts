@@ -12,7 +12,7 @@
  *
  * Entries that consumers released with XNACK are assigned to a placeholder consumer (`isReleasePlaceholder`).
  */
-import { readListpack } from './compact.js';
+import { readListpack } from './compact-encodings.js';
 import { type Input, MalformedValue } from './input.js';
 import { readLength, readLong, readString } from './strings.js';
 import type {

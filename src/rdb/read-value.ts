@@ -4,14 +4,15 @@
  * A part is at most what one of Redis' compact layouts holds, or so many elements. So no collection has to be in memory whole, nor must all its
  * bytes have arrived: where they end too early the reader throws ShortInput, and goes on from there when it is called again.
  */
-import { pushAll } from '../lists.js';
+
 import { parseDouble } from '../resp/number.js';
-import { readIntset, readListpack, readZiplist, readZipmap } from './compact.js';
+import { pushAll } from '../util/lists.js';
+import { readIntset, readListpack, readZiplist, readZipmap } from './compact-encodings.js';
+import type { Payload } from './dump-payload.js';
 import { Input, MalformedValue, ShortInput } from './input.js';
 import { MODULE_TYPE, readModuleValue } from './module-value.js';
-import type { Payload } from './payload.js';
+import { TEMPLATE_HASHES, type Templates } from './read-hash-template.js';
 import { readStream } from './read-stream.js';
-import { TEMPLATE_HASHES, type Templates } from './read-template.js';
 import { readLength, readString } from './strings.js';
 import { type Field, LATEST_MS, type Part, type Scored } from './value.js';
 

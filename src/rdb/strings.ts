@@ -7,7 +7,7 @@
  *   c0 i8 | c1 i16le | c2 i32le     instead of a length: a string that is a number
  *   c3 length length bytes          instead of a length: packed bytes, and how many they were (lzf.ts)
  */
-import type { ByteWriter } from '../bytes.js';
+import type { ByteWriter } from '../util/bytes.js';
 import { type Input, MalformedValue } from './input.js';
 import { unpackLzf } from './lzf.js';
 

@@ -2,9 +2,9 @@
  * Values as the readers and writers of Redis' serialization exchange them: a string, or the elements of a collection, some at a time.
  */
 
-import type { ModuleKind } from '../module-kinds.js';
+import type { ModuleKind } from '../util/module-kinds.js';
 
-/** Year 144,683. Talus keeps later times inexactly, and a live import adds to them (transfer/held-expiries.ts), so later ones become this one. */
+/** Year 144,683. Talus keeps later times inexactly, and a live import adds to them (import-export/target/deferred-expiries.ts), so later ones become this one. */
 export const LATEST_MS = 2 ** 52;
 
 /** Year 4199: the latest expiry that Redis accepts for a hash field. Valkey, and earlier versions of Talus, store later ones. */

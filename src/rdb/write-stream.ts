@@ -1,7 +1,7 @@
 /**
  * Writes streams in the layouts of read-stream.ts: in the oldest that holds all that is known of the stream, up to the one that is asked for.
  */
-import type { ByteWriter } from '../bytes.js';
+import type { ByteWriter } from '../util/bytes.js';
 import { ListpackWriter } from './listpack-writer.js';
 import type { StreamLayout } from './read-stream.js';
 import { writeLength, writeLong, writeString } from './strings.js';

@@ -1,8 +1,8 @@
 /**
  * Writes values for any Redis since 4.0: collections as a list of their elements, which every version reads. Only streams, and hashes whose fields
- * expire, have layouts that older versions don't know (payload.ts).
+ * expire, have layouts that older versions don't know (dump-payload.ts).
  */
-import { ByteWriter } from '../bytes.js';
+import { ByteWriter } from '../util/bytes.js';
 import { MODULE_TYPE, moduleElements, writeModuleId } from './module-value.js';
 import { writeLength, writeString } from './strings.js';
 import type { Field, Value } from './value.js';

@@ -9,7 +9,7 @@
  * - A request whose predecessor is on hold has not been parsed yet.
  * - Requests in flight <= `requestsInFlightMax`, and beyond one no more than have `argumentsInFlightMax` arguments, or are expected to
  *   bring `replyBytesExpectedMax`: replies come from other nodes, over streams that all clients share. While the client reads, no
- *   request is taken up with more than `replyBytesSoft` unread; one that writes all before it reads is allowed more (unread.ts). A
+ *   request is taken up with more than `replyBytesSoft` unread; one that writes all before it reads is allowed more (unread-allowance.ts). A
  *   connection on which more than `replyBytesMax` waits is cut, as Redis' client-output-buffer-limit does.
  * - What is pushed has a bound of its own, `pushBytesMax`.
  * - In one turn at most `requestsPerTurnMax` requests are taken up, so that a long pipeline starves no other client, and with those of the
@@ -20,13 +20,13 @@ import type { ByteStream } from './byte-stream.js';
 import type { Protocol } from './encoder.js';
 import type { FairScheduler } from './fair-scheduler.js';
 import type { ConnectionOptions, Ending, RequestHandler } from './handler.js';
-import type { HeldReplies } from './held-replies.js';
-import type { ReplyPlace } from './outgoing.js';
-import { Outgoing } from './outgoing.js';
+import type { ReplyPlace } from './output-queue.js';
+import { Outgoing } from './output-queue.js';
 import { ProtocolError, RequestParser } from './parser.js';
 import { error, type Reply } from './reply.js';
 import type { Answered } from './reply-batcher.js';
 import type { ReplySharing } from './reply-sharing.js';
+import type { HeldReplies } from './reply-throttle.js';
 import { ReplyWriter } from './writer.js';
 
 export type { ConnectionOptions, RequestHandler } from './handler.js';

@@ -7,7 +7,7 @@
  * Invariants: the result does not depend on how the bytes were cut; everything announced is checked against a
  * limit, and memory grows only with what has come; only FormatError is thrown, once, and then the decoder is dead.
  */
-import { FormatError } from '../bytes.js';
+import { FormatError } from '../util/bytes.js';
 import { InputBuffer } from './input-buffer.js';
 import { formatDouble, parseDouble, parseInteger } from './number.js';
 import type { Reply } from './reply.js';

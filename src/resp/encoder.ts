@@ -10,7 +10,7 @@
  * doesn't know it passes over attributes, and writes a map. Decoding gives back exactly what was encoded.
  */
 
-import { unreachable } from '../assert.js';
+import { unreachable } from '../util/assert.js';
 import { formatDouble } from './number.js';
 import { isPacked, type PackedEntries, type PackedList } from './packed.js';
 import type { Reply } from './reply.js';

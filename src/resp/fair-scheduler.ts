@@ -5,11 +5,11 @@
  * Invariants: a client that got nothing comes before all others in the next turn, in the order of asking; from one turn of this queue to the
  * next no more than `requestsMax` are taken up, by those in it and by what arrives until then.
  */
-import { type Env, TURN_BUDGET_MS } from '../env.js';
-import { HeldReplies } from './held-replies.js';
+import { type Env, TURN_BUDGET_MS } from '../runtime/env.js';
 import { ReplyBatcher } from './reply-batcher.js';
 import { ReplySharing } from './reply-sharing.js';
-import { UnreadGrants } from './unread.js';
+import { HeldReplies } from './reply-throttle.js';
+import { UnreadGrants } from './unread-allowance.js';
 
 /** Most requests of one turn: some milliseconds of work. */
 const REQUESTS_MAX = 256;

@@ -2,7 +2,7 @@
  * Builds replies that may have very many elements: those of a collection as they are read, and those that come from another node in
  * parts. From `PACKED_MIN` elements on they are packed (packed.ts), and nothing here keeps an object for each.
  */
-import { FormatError } from '../bytes.js';
+import { FormatError } from '../util/bytes.js';
 import { DEFAULT_DECODER_LIMITS, ReplyDecoder } from './decoder.js';
 import { encodeReply, openBulk } from './encoder.js';
 import {

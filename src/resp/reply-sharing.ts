@@ -7,7 +7,7 @@
  * A few identical reads run side by side. Further ones wait for the first reply: if it is small they all run, and if it is large they share the
  * next execution. That execution starts after all of them have arrived, so each of them sees every write that was acknowledged before it.
  */
-import type { Env, Timer } from '../env.js';
+import type { Env, Timer } from '../runtime/env.js';
 import { replyBytes } from './encoder.js';
 import type { Reply } from './reply.js';
 

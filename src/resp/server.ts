@@ -8,7 +8,7 @@
  */
 import net from 'node:net';
 import tls from 'node:tls';
-import type { Env } from '../env.js';
+import type { Env } from '../runtime/env.js';
 import type { ByteStream } from './byte-stream.js';
 import { Connection, type RequestHandler } from './connection.js';
 import { FairScheduler } from './fair-scheduler.js';

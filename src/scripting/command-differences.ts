@@ -1,8 +1,8 @@
 /** How commands behave differently when a script calls them, as in Redis. */
-import { isWord } from '../commands/arguments.js';
-import type { Args, CommandRow } from '../commands/command.js';
-import { ONE_DATABASE } from '../commands/databases.js';
-import { followsRedis74 } from '../commands/levels.js';
+import { isWord } from '../commands/core/arguments.js';
+import type { Args, CommandRow } from '../commands/core/command-spec.js';
+import { followsRedis74 } from '../commands/core/feature-levels.js';
+import { ONE_DATABASE } from '../commands/keys/databases.js';
 import { array, bulk, error, integer, type Reply, simple } from '../resp/reply.js';
 import type { ReadContext, View } from '../slot/model/txn.js';
 

@@ -3,17 +3,17 @@
  *
  * It is built once, in a new VM. Other files keep the VM's memory from then on.
  */
-import { invariant } from '../assert.js';
-import type { Host, Library } from './host.js';
-import { bits } from './libraries/bits.js';
-import { format } from './libraries/format.js';
+import { invariant } from '../util/assert.js';
+import { bits } from './libraries/bit.js';
 import { Json } from './libraries/json.js';
 import { messagePack } from './libraries/message-pack.js';
 import { FORMAT_REF } from './libraries/numbers.js';
 import { MathRandom } from './libraries/random.js';
 import { LOG_LEVELS, REPLICATION, redis } from './libraries/redis.js';
+import { format } from './libraries/string-format.js';
 import { structures } from './libraries/struct.js';
-import { Registration } from './registration.js';
+import type { Host, Library } from './lua-host.js';
+import { Registration } from './register-function.js';
 import { GLOBALS, type HostFunction, type LuaState, type LuaVm, REGISTRY, TYPE } from './vm/lua-vm.js';
 
 /** Functions of Lua's own library that Redis removes. */

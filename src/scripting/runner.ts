@@ -1,9 +1,10 @@
 /** Runs scripts and functions within a budget, and makes their replies. */
-import { invariant } from '../assert.js';
-import { CommandError } from '../commands/command.js';
+
+import { CommandError } from '../commands/core/command-spec.js';
 import { error, type Reply } from '../resp/reply.js';
+import { invariant } from '../util/assert.js';
 import type { Dialect } from './environment.js';
-import { asLine, takeReply } from './replies.js';
+import { asLine, takeReply } from './reply-conversion.js';
 import { isLimit, Sandbox } from './sandbox.js';
 import { sha1Hex } from './sha1.js';
 import { adaptedBuild, BUILD_DIGEST } from './vm/lua-build.js';

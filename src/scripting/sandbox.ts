@@ -5,7 +5,7 @@
  * nothing has to be protected from the next script, and read-only tables are there only because Redis has them.
  */
 import { type Dialect, Environment } from './environment.js';
-import type { Host, Surroundings } from './host.js';
+import type { Host, Surroundings } from './lua-host.js';
 import { LuaVm, orStop, ScriptLimit } from './vm/lua-vm.js';
 import { type MemoryImage, setBack, takeChanges, takeImage } from './vm/memory-image.js';
 import { RuntimeError, type WasmModule } from './vm/web-assembly.js';

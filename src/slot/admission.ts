@@ -1,36 +1,37 @@
 /**
  * The one way into a slot. Each request passes these steps, in this order, and each step may answer it or make it wait:
  *
- *   1. `execute`: refused at once; answered by a trial; or a blocking command waits for an element (blocked/clients.ts)
+ *   1. `execute`: refused at once; answered by a trial; or a blocking command waits for an element (slot/blocked/blocked-clients.ts)
  *   2. `enter`: locked, while units over several slots have its keys (requests/lock-queue.ts)
- *   3. `passedLocks`: held, while an earlier read of its session blocks later writes (a *barrier*, requests/taken.ts)
- *   4. `admit`: a write is checked against WATCH and queued for the next entry; a read asks for a read index (requests/requests.ts)
+ *   3. `passedLocks`: held, while an earlier read of its session blocks later writes (a *barrier*, slot/requests/pending-request.ts)
+ *   4. `admit`: a write is checked against WATCH and queued for the next entry; a read asks for a read index (slot/requests/request-tracker.ts)
  *
  * A read that would wait at none of them may skip them all (`readNow`).
  *
  * Invariants: a leader takes everything, a follower only reads that are meant for it; a request is refused only if nothing came or will
  * come of it; a session's requests pass each step in the order in which they arrived.
  */
-import { invariant } from '../assert.js';
+
 import { NOBODY } from '../raft/message.js';
-import { type BlockedChannels, BlockedClients, type BlockedHost } from './blocked/clients.js';
-import { type Group, keysNamedBy, namesNoKey } from './model/group.js';
-import { nameOf } from './model/keys.js';
-import type { WaitingRules } from './model/machine.js';
+import { invariant } from '../util/assert.js';
+import { type BlockedChannels, BlockedClients, type BlockedHost } from './blocked/blocked-clients.js';
+import { nameOf } from './model/key-encoding.js';
 import { hasKey, type Interval } from './model/position.js';
+import { type Group, keysNamedBy, namesNoKey } from './model/request-body.js';
+import type { WaitingRules } from './model/state-machine.js';
 import { NeedsLog, type View } from './model/txn.js';
-import { areUntouched, diesAtMs } from './requests/guard.js';
+import { Trials } from './read-only-fast-path.js';
 import { LockQueue, type LockQueueListener } from './requests/lock-queue.js';
+import { type Lane, type Taken, TakenRead, TakenWrite } from './requests/pending-request.js';
 import { ownsRequest } from './requests/range-check.js';
 import { Reads } from './requests/reads.js';
 import type { RefusalReason, SlotRequest } from './requests/request.js';
-import { Requests, type RequestsListener } from './requests/requests.js';
-import { SentBack } from './requests/sent-back.js';
+import { Requests, type RequestsListener } from './requests/request-tracker.js';
+import { SentBack } from './requests/rerouted-sessions.js';
 import type { ServedSlot } from './requests/served-slot.js';
-import { type Lane, type Taken, TakenRead, TakenWrite } from './requests/taken.js';
-import { RangeCache } from './state/ranges.js';
+import { areUntouched, diesAtMs } from './requests/watch-check.js';
+import { RangeCache } from './state/scan/scan-index-loader.js';
 import { ReadView } from './state/view.js';
-import { Trials } from './trials.js';
 
 /** Most keys that are tracked for client-side caches, over all slots of the node. */
 const TRACKED_KEYS_MAX = 1_000_000;
@@ -206,7 +207,7 @@ export class Admission<R> implements BlockedHost<R>, LockQueueListener<R>, Reque
     return true;
   }
 
-  /** Tries a write as a read (trials.ts). True when it changes nothing, and has its answer. */
+  /** Tries a write as a read (read-only-fast-path.ts). True when it changes nothing, and has its answer. */
   private isAnsweredByTrial(request: SlotRequest<R>): boolean {
     const { session, group, meant, reader } = request;
     if (group.kind !== 'lone' || group.commands.length !== 1) return false;

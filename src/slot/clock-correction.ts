@@ -1,5 +1,5 @@
 /**
- * Steps slot time when it is far from the clocks of a majority of the machines (model/stamp.ts).
+ * Steps slot time when it is far from the clocks of a majority of the machines (slot/model/slot-clock.ts).
  *
  * A step forward only changes the running clock. A step back to before the newest stamp could revive keys: a key counts as expired from the first
  * stamp at or after its expiry, whether or not it has been removed. So the leader takes these steps:
@@ -11,8 +11,8 @@
  * Replicas apply that entry like any other, so they stay deterministic. Stored expiry times don't change: they are Unix times, as in Redis.
  */
 import { CLUSTER_CLOCK_LEVEL } from '../cluster/features.js';
-import type { Timer } from '../env.js';
-import type { CommandEntry } from './model/entry.js';
+import type { Timer } from '../runtime/env.js';
+import type { CommandEntry } from './model/log-entry.js';
 import type { Proposals } from './requests/proposals.js';
 import type { ServedSlot } from './requests/served-slot.js';
 

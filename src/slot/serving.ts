@@ -8,14 +8,14 @@ import type { RaftStatus } from '../raft/ready.js';
 import type { BinlogEntry } from '../storage/binlog/binlog.js';
 import { Admission } from './admission.js';
 import type { ApplyListener, LogPlace } from './apply/applier.js';
-import type { EntryRun, RunHost } from './apply/apply.js';
+import type { EntryRun, RunHost } from './apply/entry-execution.js';
 import { ClockCorrection, type CorrectedSlot } from './clock-correction.js';
 import { ANY_KEY } from './model/txn.js';
-import { type AckQuestion, Acks } from './requests/acks.js';
 import { Proposals } from './requests/proposals.js';
-import type { Requests } from './requests/requests.js';
-import type { SlotChannels } from './slot-parts.js';
-import { DueKeys } from './state/due-keys.js';
+import type { Requests } from './requests/request-tracker.js';
+import { type AckQuestion, Acks } from './requests/wait-acks.js';
+import type { SlotChannels } from './slot-deps.js';
+import { DueKeys } from './state/expiry/active-expiry.js';
 
 export class Serving<R> implements ApplyListener<R> {
   readonly admission: Admission<R>;

@@ -1,7 +1,7 @@
 /**
  * One replica of one slot: a Raft member, the log it writes, the state it applies, the requests it answers.
  *
- * The pump (pump.ts) drives it: `proposeWaiting` forms an entry of the waiting writes, `collect` handles Raft's Ready in
+ * The pump (raft-scheduler.ts) drives it: `proposeWaiting` forms an entry of the waiting writes, `collect` handles Raft's Ready in
  * its one safe order, `afterSave` sends what depends on saved records. Applying (applier.ts) may stop for loads from the
  * engine; nothing else does. Checkpoints freeze the state between entries only.
  *
@@ -12,23 +12,24 @@
  * Left out: what commands mean (the machine), which requests are allowed (the router), where bytes go (the node).
  */
 
-import { invariant } from '../assert.js';
-import { type Env, isTurnSpent } from '../env.js';
-import { pushAll } from '../lists.js';
 import type { ConfigurationResult } from '../raft/leader.js';
 import { membersOf } from '../raft/membership.js';
 import type { MemberId, Message } from '../raft/message.js';
 import { Raft } from '../raft/raft.js';
 import type { ConfigurationChange, EntryLoad, RaftSettings, RaftStatus, Ready } from '../raft/ready.js';
+import { type Env, isTurnSpent } from '../runtime/env.js';
 import type { BinlogEntry, RecoveredReplica } from '../storage/binlog/binlog.js';
+import { invariant } from '../util/assert.js';
+import { pushAll } from '../util/lists.js';
 import type { Admission } from './admission.js';
 import { Applier, type ApplierHost } from './apply/applier.js';
-import type { EntryRun } from './apply/apply.js';
+import type { EntryRun } from './apply/entry-execution.js';
 import { EarlyApply, type EarlyApplyHost } from './async/early-apply.js';
 import { recordsOf, type SaveBatch } from './async/save-batch.js';
-import { campaignTurn } from './campaign-turn.js';
+import { campaignTurn } from './campaign-order.js';
 import { Freezer } from './checkpoint/freezer.js';
-import type { StoredState } from './checkpoint/states.js';
+import type { StoredState } from './checkpoint/stored-states.js';
+import { LogTail } from './log-compaction.js';
 import {
   forgotten,
   initialConfiguration,
@@ -36,22 +37,21 @@ import {
   nodeOf,
   type ReplicaDescriptor,
   ringDistance,
-} from './model/descriptor.js';
-import type { Group } from './model/group.js';
-import type { StateMachine } from './model/machine.js';
-import { SlotClock } from './model/stamp.js';
-import type { AckQuestion } from './requests/acks.js';
+} from './model/replica-descriptor.js';
+import type { Group } from './model/request-body.js';
+import { SlotClock } from './model/slot-clock.js';
+import type { StateMachine } from './model/state-machine.js';
 import type { SlotRequest } from './requests/request.js';
-import type { Requests } from './requests/requests.js';
+import type { Requests } from './requests/request-tracker.js';
 import type { ServedSlot } from './requests/served-slot.js';
-import { type ReshapedSlot, Reshaping } from './reshaping.js';
+import type { AckQuestion } from './requests/wait-acks.js';
 import { Serving } from './serving.js';
-import type { SlotDisks, SlotEvent, SlotParts, SlotPeers, SlotSettings, SlotShares } from './slot-parts.js';
+import type { SlotDisks, SlotEvent, SlotParts, SlotPeers, SlotSettings, SlotShares } from './slot-deps.js';
 import { type InstallHost, Installs, type ReceivedSnapshot } from './snapshot/install.js';
-import { LogTail } from './snapshot/log-tail.js';
-import { Loader, type LoaderHost } from './state/loader.js';
-import type { StateMeta } from './state/record.js';
-import type { SlotState } from './state/state.js';
+import { type ReshapedSlot, Reshaping } from './split-merge.js';
+import { Loader, type LoaderHost } from './state/pool/loader.js';
+import type { StateMeta } from './state/record-codec.js';
+import type { SlotState } from './state/slot-state.js';
 
 export type { SlotParts, SlotSettings };
 
@@ -395,7 +395,7 @@ export class Slot<R>
     return membersOf(this.raft.status.configuration).filter((member) => nodeOf(member) === nodeId);
   }
 
-  /** Frees the entries that a checkpoint covers, except those kept for followers that lag (snapshot/log-tail.ts). */
+  /** Frees the entries that a checkpoint covers, except those kept for followers that lag (log-compaction.ts). */
   private releaseLog(): void {
     const upTo = this.tail.releasable(this.durableIndex, this.peers.snapshots.needed(this));
     if (upTo === 0 || this.reshaping.keepsLog) return;

@@ -18,8 +18,8 @@
 import { constants, write, writeSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { small } from '../bytes.js';
-import { syncFolder } from '../sync-folder.js';
+import { small } from '../util/bytes.js';
+import { syncFolder } from '../util/sync-directory.js';
 import { isDiskFull, SyncFailed } from './disk-full.js';
 import type { AppendFile, Files } from './files.js';
 import { freeBytesOf } from './free-bytes.js';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'node:test';
-import { ask } from '../../src/transfer/asker.js';
+import { ask } from '../../src/import-export/client/command-runner.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../cluster/talus-cluster.js';
 import { realEnv, temporaryFolder } from '../pm/real.js';
 import { clientOf, runTalus } from '../transfer/servers.js';

@@ -5,10 +5,10 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Argv } from '../../src/import-export/client/command-encoding.js';
+import { ask } from '../../src/import-export/client/command-runner.js';
+import type { SteadyClient } from '../../src/import-export/client/reconnecting-client.js';
 import type { Reply } from '../../src/resp/reply.js';
-import { ask } from '../../src/transfer/asker.js';
-import type { Argv } from '../../src/transfer/commands.js';
-import type { SteadyClient } from '../../src/transfer/steady-client.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../cluster/talus-cluster.js';
 import { realEnv } from '../pm/real.js';
 import { clientOf, runTalus } from '../transfer/servers.js';

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { Server } from '@grpc/grpc-js';
 import { ClusterSource } from '../../src/backup/cluster-source.js';
-import { RemoteSlots } from '../../src/rpc/backup-service.js';
-import { loadSecurity } from '../../src/rpc/credentials.js';
-import { topologyHandlers, topologyService } from '../../src/rpc/topology-service.js';
+import { loadSecurity } from '../../src/rpc/security/credentials.js';
+import { RemoteSlots } from '../../src/rpc/services/backup-service.js';
+import { topologyHandlers, topologyService } from '../../src/rpc/services/topology-service.js';
 import { realEnv } from '../pm/real.js';
 
 test('a missing token and a node without backups are named', async (context) => {

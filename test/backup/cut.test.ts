@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { closedCut, type UnitStep } from '../../src/backup/cut.js';
+import { closedCut, type UnitStep } from '../../src/backup/consistent-cut.js';
 
 const SLOTS = 4;
 

@@ -1,7 +1,7 @@
 /** What runs of a backup are found by, and what is left when old ones are forgotten. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { FolderStore } from '../../src/backup/folder-store.js';
+import { FolderStore } from '../../src/backup/directory-store.js';
 import {
   forgetBefore,
   type Manifest,

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
-import { storeAt } from '../../src/backup/address.js';
+import { storeAt } from '../../src/backup/open-store.js';
 import { baseOf } from '../../src/backup/s3-store.js';
 import type { BackupStore } from '../../src/backup/store.js';
 import { realEnv, temporaryFolder } from '../pm/real.js';

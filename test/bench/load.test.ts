@@ -11,7 +11,7 @@ import type { LoadPlan } from '../../bench/load/plan.js';
 import { ReplyScanner } from '../../bench/load/reply-scanner.js';
 import { runLoad } from '../../bench/load/run.js';
 import { RequestParser } from '../../src/resp/parser.js';
-import { hash14 } from '../../src/slot/model/hash.js';
+import { hash14 } from '../../src/slot/model/hash-slot.js';
 
 const TARGET = { host: '127.0.0.1', port: 1 };
 const PLAN: LoadPlan = {

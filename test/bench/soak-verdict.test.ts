@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FLAT_SHARE_MAX, riseOf, type Sample } from '../../bench/soak-verdict.js';
-import { seededRandom } from '../../src/random.js';
+import { seededRandom } from '../../src/runtime/random.js';
 
 const SECONDS = 3600;
 

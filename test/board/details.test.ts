@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeReport } from '../../src/cluster/topology.js';
-import { CommitTrail } from '../../src/pm/board/commit-trail.js';
-import { slotsOf } from '../../src/pm/board/details.js';
-import { History } from '../../src/pm/board/history.js';
-import type { SlotsView } from '../../src/pm/board/wire.js';
+import { CommitTrail } from '../../src/pm/dashboard/commit-index-history.js';
+import { slotsOf } from '../../src/pm/dashboard/detail-views.js';
+import { History } from '../../src/pm/dashboard/history.js';
+import type { SlotsView } from '../../src/pm/dashboard/wire.js';
 import { World, type WorldNode } from '../pm/world.js';
 
 const [LEADER, FOLLOWER, THIRD] = [1, 2, 3];

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Registry } from 'prom-client';
 import { parse } from 'yaml';
-import { nodeMetrics } from '../../src/node/ops/metrics.js';
+import { nodeMetrics } from '../../src/node/admin/metrics.js';
 import { healthOf } from '../../src/pm/services/health.js';
-import { packageRoot } from '../../src/rpc/package-root.js';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 
 const FOLDER = join(packageRoot(), 'deploy', 'grafana');
 /** Only names are asked for, so there need not be anything to measure. */

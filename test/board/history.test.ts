@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Activity, CommandActivity } from '../../src/cluster/activity.js';
 import type { TableInfo } from '../../src/cluster/topology.js';
-import { placeOf } from '../../src/latency-scale.js';
-import { History, stepOf } from '../../src/pm/board/history.js';
-import { HOUR_MS, STEP_MS, STEPS } from '../../src/pm/board/series.js';
-import { HEAT_STEP_MS, SlotHeat, slotsPerRow } from '../../src/pm/board/slot-heat.js';
+import { History, stepOf } from '../../src/pm/dashboard/history.js';
+import { HEAT_STEP_MS, SlotHeat, slotsPerRow } from '../../src/pm/dashboard/slot-heat.js';
+import { HOUR_MS, STEP_MS, STEPS } from '../../src/pm/dashboard/time-series.js';
+import { placeOf } from '../../src/util/latency-histogram.js';
 
 const SECOND = 1000;
 

@@ -6,7 +6,7 @@ import { type IncomingHttpHeaders, request } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { freePorts } from '../../jepsen-style/ports.js';
-import type { Overview, SessionView } from '../../src/pm/board/wire.js';
+import type { Overview, SessionView } from '../../src/pm/dashboard/wire.js';
 import { type RunningPm, startTestNodes, startTestPm } from '../pm/cluster.js';
 import { eventually, realEnv } from '../pm/real.js';
 import { SimMetadata } from '../sim/sim-metadata-store.js';

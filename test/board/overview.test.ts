@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Activity } from '../../src/cluster/activity.js';
-import { History } from '../../src/pm/board/history.js';
-import { overviewOf } from '../../src/pm/board/overview.js';
+import { History } from '../../src/pm/dashboard/history.js';
+import { overviewOf } from '../../src/pm/dashboard/overview.js';
 import { World } from '../pm/world.js';
 
 const MINUTE_MS = 60_000;

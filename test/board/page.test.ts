@@ -7,7 +7,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { after, before, test } from 'node:test';
 import type { Browser } from 'playwright-core';
-import { packageVersion } from '../../src/rpc/package-root.js';
+import { packageVersion } from '../../src/rpc/grpc/package-root.js';
 import { TalusCluster } from '../cluster/talus-cluster.js';
 import { missingBrowser, openBoard, PHONE, startBrowser } from './browser.js';
 import { BYTES_KEY, SCRIPT_KEY, SHOWN, writeStrangeKeys } from './strange-keys.js';

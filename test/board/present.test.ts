@@ -1,10 +1,10 @@
 /** `talus top` answers what is busy now: nodes, slots, commands and keys, the busiest first. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { topText } from '../../src/cli/top.js';
+import { topText } from '../../src/cli/diagnostics/top.js';
 import type { Activity } from '../../src/cluster/activity.js';
-import { History } from '../../src/pm/board/history.js';
-import { activityOf } from '../../src/pm/board/present.js';
+import { activityOf } from '../../src/pm/dashboard/current-activity.js';
+import { History } from '../../src/pm/dashboard/history.js';
 import { World } from '../pm/world.js';
 
 const SECOND = 1000;

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { freePorts } from '../../jepsen-style/ports.js';
 import { packageRoot } from '../../jepsen-style/processes.js';
-import { diskWorkers, v8Flags, v8Workers } from '../../src/cli/children.js';
+import { diskWorkers, v8Flags, v8Workers } from '../../src/cli/start/child-processes.js';
 import { eventually, temporaryFolder } from '../pm/real.js';
 
 test("V8's helpers are a process's share of the cores, one at least and no more than Node has", () => {

@@ -7,10 +7,10 @@ import { homedir } from 'node:os';
 import { test } from 'node:test';
 import { Command } from 'commander';
 import { z } from 'zod';
-import { addConfigOptions, ConfigError, kebab, loadConfig } from '../../src/config.js';
-import { nodeConfigSchema } from '../../src/node/world/config.js';
+import { nodeConfigSchema } from '../../src/node/config/config.js';
 import { pmConfigSchema } from '../../src/pm/config.js';
-import { readSecretFile } from '../../src/written-by-people.js';
+import { addConfigOptions, ConfigError, kebab, loadConfig } from '../../src/runtime/config.js';
+import { readSecretFile } from '../../src/runtime/config-parsing.js';
 import { temporaryFolder } from '../pm/real.js';
 
 const schema = z.object({

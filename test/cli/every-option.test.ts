@@ -11,9 +11,9 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import type { Command } from 'commander';
-import { startCluster } from '../../src/cli/local-cluster.js';
 import { talusProgram } from '../../src/cli/program.js';
-import { packageRoot } from '../../src/rpc/package-root.js';
+import { startCluster } from '../../src/cli/start/local-cluster.js';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { temporaryFolder } from '../pm/real.js';
 import type { LineOutcome } from './lines-process.js';
 

@@ -3,12 +3,16 @@ import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { adoptRestoredCluster, readRestoredTopology } from '../../src/backup/adopt.js';
-import { isRestoredCluster, rejectExistingData, rejectNodeDirectory } from '../../src/cli/existing-data.js';
+import { adoptRestoredCluster, readRestoredTopology } from '../../src/backup/adopt-restored-cluster.js';
+import {
+  isRestoredCluster,
+  rejectExistingData,
+  rejectNodeDirectory,
+} from '../../src/cli/setup/existing-data.js';
 import { MANAGER_TABLE } from '../../src/cluster/manager-table.js';
 import type { Topology } from '../../src/cluster/topology.js';
-import { lockFolder } from '../../src/folder-lock.js';
-import { identityRow } from '../../src/node/world/data-folder.js';
+import { identityRow } from '../../src/node/identity/data-directory.js';
+import { lockFolder } from '../../src/runtime/directory-lock.js';
 import { temporaryFolder } from '../pm/real.js';
 import { address } from '../pm/world.js';
 

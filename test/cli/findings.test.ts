@@ -1,8 +1,8 @@
 /** What `talus doctor` says of a node: each trouble with where it is, and nothing where all is well. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { findingsOf, type NodeProbe, wordFor } from '../../src/cli/findings.js';
-import type { AdminNode } from '../../src/rpc/admin-wire.js';
+import { findingsOf, type NodeProbe, wordFor } from '../../src/cli/diagnostics/doctor-findings.js';
+import type { AdminNode } from '../../src/rpc/admin/admin-wire.js';
 
 const NODE: AdminNode = {
   ...{ nodeId: 2, name: 'node-2', host: '10.0.0.2', zone: '', pid: 7, alive: true, leaders: 3 },

@@ -5,8 +5,8 @@ import { once } from 'node:events';
 import { symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { lockFolder, refuseLiveOwner } from '../../src/folder-lock.js';
-import { openProcessFolder } from '../../src/process.js';
+import { lockFolder, refuseLiveOwner } from '../../src/runtime/directory-lock.js';
+import { openProcessFolder } from '../../src/runtime/process.js';
 import { temporaryFolder } from '../pm/real.js';
 
 test('a folder is held until it is given back, by any of its names', async (context) => {
@@ -23,7 +23,7 @@ test('a folder is held until it is given back, by any of its names', async (cont
 
 test('a holder that was killed holds nothing', async (context) => {
   const folder = await temporaryFolder(context);
-  const lock = new URL('../../src/folder-lock.js', import.meta.url).href;
+  const lock = new URL('../../src/runtime/directory-lock.js', import.meta.url).href;
   const script = `const { lockFolder } = await import(${JSON.stringify(lock)});
     await lockFolder(${JSON.stringify(folder)}); console.log('held'); setInterval(() => {}, 1000);`;
   const holder = spawn(process.execPath, ['--input-type=module', '-e', script], {

@@ -1,8 +1,8 @@
 /** What `talus join` says of the cluster: an operator reads the number of machines as the number of copies that the data can have. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { joinedLines } from '../../src/cli/join.js';
-import type { AdminNode } from '../../src/rpc/admin-wire.js';
+import { joinedLines } from '../../src/cli/setup/join.js';
+import type { AdminNode } from '../../src/rpc/admin/admin-wire.js';
 
 function node(nodeId: number, machine: string, alive = true): AdminNode {
   const ports = { respPort: 1, clusterPort: 2, peerPort: 3, httpPort: 4 };

@@ -7,7 +7,12 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { freePorts } from '../../jepsen-style/ports.js';
-import { type LaunchPlan, type LaunchSettings, planLaunch, writePlan } from '../../src/cli/launch-plan.js';
+import {
+  type LaunchPlan,
+  type LaunchSettings,
+  planLaunch,
+  writePlan,
+} from '../../src/cli/start/launch-plan.js';
 import { temporaryFolder } from '../pm/real.js';
 
 const OFFSETS = [0, 1, 2, 100, 101, 102, 200, 201, 202, 400, 401, 402, 600, 601, 700];

@@ -4,9 +4,9 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { type NetworkInterfaceInfo, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { machineFiles, seedsWith, withCurrentAddress } from '../../src/cli/machine-folder.js';
-import { currentAddress } from '../../src/cli/own-address.js';
-import { nodeConfigSchema } from '../../src/node/world/config.js';
+import { currentAddress } from '../../src/cli/config/local-address.js';
+import { machineFiles, seedsWith, withCurrentAddress } from '../../src/cli/config/node-directory.js';
+import { nodeConfigSchema } from '../../src/node/config/config.js';
 
 function on(address: string): NetworkInterfaceInfo[] {
   return [

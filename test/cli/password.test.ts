@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { hashPassword, verifyPassword } from '../../src/password.js';
+import { hashPassword, verifyPassword } from '../../src/util/password.js';
 
 test('a password is verified against its own hash, and only that one', async () => {
   const stored = await hashPassword('sésame');

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { chmod, mkdir, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { openProcessFolder } from '../../src/process.js';
+import { openProcessFolder } from '../../src/runtime/process.js';
 import { temporaryFolder } from '../pm/real.js';
 
 const rightsOf = async (path: string): Promise<string> => ((await stat(path)).mode & 0o777).toString(8);

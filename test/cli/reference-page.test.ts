@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { loadConfig } from '../../src/config.js';
-import { nodeConfigSchema } from '../../src/node/world/config.js';
+import { nodeConfigSchema } from '../../src/node/config/config.js';
 import { pmConfigSchema } from '../../src/pm/config.js';
-import { packageRoot } from '../../src/rpc/package-root.js';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
+import { loadConfig } from '../../src/runtime/config.js';
 import { readPage, withReference } from './reference-page.js';
 
 test('the tables of docs/settings.md are up to date (node dist/test/cli/reference-page.js --write)', () => {

@@ -8,12 +8,12 @@ import { fileURLToPath } from 'node:url';
 import type { Registry } from 'prom-client';
 import { z } from 'zod';
 import { managerSettings } from '../../src/cluster/manager-settings.js';
-import { kebab } from '../../src/config.js';
-import { nodeMetrics } from '../../src/node/ops/metrics.js';
-import { nodeConfigSchema } from '../../src/node/world/config.js';
+import { nodeMetrics } from '../../src/node/admin/metrics.js';
+import { nodeConfigSchema } from '../../src/node/config/config.js';
 import { pmConfigSchema } from '../../src/pm/config.js';
 import { healthOf } from '../../src/pm/services/health.js';
-import { packageRoot } from '../../src/rpc/package-root.js';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
+import { kebab } from '../../src/runtime/config.js';
 
 const BEGIN = '<!-- reference: begin -->\n';
 const END = '<!-- reference: end -->';

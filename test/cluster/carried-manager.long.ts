@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
 import { MANAGER_TABLE } from '../../src/cluster/manager-table.js';
-import { foundCluster } from '../../src/node/disk/founding.js';
+import { foundCluster } from '../../src/node/disk/init-cluster.js';
 import { CarriedCluster } from './carried-cluster.js';
 import { run } from './processes.js';
 import { TALUS } from './talus-cluster.js';

@@ -7,9 +7,10 @@
  * log are below what an operator may set, so that segments roll and are purged within seconds. SIGKILL, as a kernel sends it: nothing
  * is flushed, nothing is said. `during` comes after the operation was handed to the system and before it is known to be done.
  */
-import { loadConfig } from '../../src/config.js';
+
+import { nodeConfigSchema } from '../../src/node/config/config.js';
 import { realDisk, runNode } from '../../src/node/process.js';
-import { nodeConfigSchema } from '../../src/node/world/config.js';
+import { loadConfig } from '../../src/runtime/config.js';
 import type { Failpoint } from '../storage/failpoints.js';
 import { type Listener, type Moment, watchedEngine, watchedFiles } from '../storage/watched-disk.js';
 

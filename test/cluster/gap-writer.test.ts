@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { waitUntil } from '../../jepsen-style/processes.js';
-import { hash14, slotOfHash } from '../../src/slot/model/hash.js';
+import { hash14, slotOfHash } from '../../src/slot/model/hash-slot.js';
 import { FaultyStore } from '../jepsen/faulty-store.js';
 import { GapWriter, keyOfSlot } from './gap-writer.js';
 import { busiestOf, slotsLedBy } from './leaders.js';

@@ -8,7 +8,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Address, RespClient } from '../../jepsen-style/resp-client.js';
-import { hash14, slotOfHash } from '../../src/slot/model/hash.js';
+import { hash14, slotOfHash } from '../../src/slot/model/hash-slot.js';
 
 export interface WriterHabits {
   /** Writers of each slot through each node. */

@@ -9,7 +9,7 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { seededRandom } from '../../src/random.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { residentBytes } from './processes.js';
 import { RawSocket, request } from './raw-socket.js';
 import { TalusCluster } from './talus-cluster.js';

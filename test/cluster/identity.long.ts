@@ -13,12 +13,12 @@ import { setTimeout } from 'node:timers/promises';
 import { freePorts } from '../../jepsen-style/ports.js';
 import { waitUntil } from '../../jepsen-style/processes.js';
 import { type Outcome, RespClient } from '../../jepsen-style/resp-client.js';
-import { silentLog } from '../../src/env.js';
-import { type Random, seededRandom } from '../../src/random.js';
-import { AdminClient } from '../../src/rpc/admin-client.js';
-import type { AdminCluster } from '../../src/rpc/admin-wire.js';
-import { loadSecurity } from '../../src/rpc/credentials.js';
-import { systemEnv } from '../../src/system-env.js';
+import { AdminClient } from '../../src/rpc/admin/admin-client.js';
+import type { AdminCluster } from '../../src/rpc/admin/admin-wire.js';
+import { loadSecurity } from '../../src/rpc/security/credentials.js';
+import { silentLog } from '../../src/runtime/env.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
+import { systemEnv } from '../../src/runtime/system-env.js';
 import { run } from './processes.js';
 import { TALUS } from './talus-cluster.js';
 

@@ -3,7 +3,7 @@
  * model. States are never changed, only replaced. Collections grow past what may be inline, so that they lie in pages.
  */
 import type { RespReply } from '../../jepsen-style/resp-parser.js';
-import type { Random } from '../../src/random.js';
+import type { Random } from '../../src/runtime/random.js';
 
 export interface Step<State = unknown> {
   readonly argv: readonly string[];

@@ -1,8 +1,8 @@
 /** A slot of many gigabytes, TALUS_SLOT_GIB of them, is moved to another node while clients go on writing to it. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { seededRandom } from '../../src/random.js';
-import { ask } from '../../src/transfer/asker.js';
+import { ask } from '../../src/import-export/client/command-runner.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { eventually, realEnv } from '../pm/real.js';
 import { clientOf, runTalus } from '../transfer/servers.js';
 import { TalusCluster } from './talus-cluster.js';

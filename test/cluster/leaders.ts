@@ -4,7 +4,7 @@
 import { waitUntil } from '../../jepsen-style/processes.js';
 import { type Address, RespClient } from '../../jepsen-style/resp-client.js';
 import type { RespReply } from '../../jepsen-style/resp-parser.js';
-import { slotOfHash } from '../../src/slot/model/hash.js';
+import { slotOfHash } from '../../src/slot/model/hash-slot.js';
 
 const TIMEOUT_MS = 5000;
 const SETTLED_POLLS = 6;

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { TOPOLOGY_FILE } from '../../src/node/world/data-folder.js';
+import { TOPOLOGY_FILE } from '../../src/node/identity/data-directory.js';
 import { TalusCluster } from './talus-cluster.js';
 import { within } from './within.js';
 

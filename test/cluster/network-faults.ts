@@ -3,8 +3,8 @@
  * them. The simulator (test/sim/health.test.ts) and real firewalls (network-health.long.ts) run the same checks.
  */
 import assert from 'node:assert/strict';
-import type { Overview } from '../../src/pm/board/wire.js';
-import type { AdminCluster } from '../../src/rpc/admin-wire.js';
+import type { Overview } from '../../src/pm/dashboard/wire.js';
+import type { AdminCluster } from '../../src/rpc/admin/admin-wire.js';
 
 export const NODE_IDS = [1, 2, 3] as const;
 

@@ -6,11 +6,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RespClient } from '../../jepsen-style/resp-client.js';
-import { machineFiles } from '../../src/cli/machine-folder.js';
-import { type AdminCluster, adminService } from '../../src/rpc/admin-wire.js';
-import { securityOf } from '../../src/rpc/credentials.js';
-import { GrpcClient } from '../../src/rpc/grpc-client.js';
-import { packageRoot } from '../../src/rpc/package-root.js';
+import { machineFiles } from '../../src/cli/config/node-directory.js';
+import { type AdminCluster, adminService } from '../../src/rpc/admin/admin-wire.js';
+import { GrpcClient } from '../../src/rpc/grpc/grpc-client.js';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
+import { securityOf } from '../../src/rpc/security/credentials.js';
 import { Namespaces } from './namespaces.js';
 import {
   assertTruthful,

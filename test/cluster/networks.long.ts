@@ -13,7 +13,7 @@ import { type TestContext, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { waitUntil } from '../../jepsen-style/processes.js';
-import type { AdminCluster } from '../../src/rpc/admin-wire.js';
+import type { AdminCluster } from '../../src/rpc/admin/admin-wire.js';
 import { Namespaces, whyNoNamespaces } from './namespaces.js';
 import { run } from './processes.js';
 import { TALUS } from './talus-cluster.js';

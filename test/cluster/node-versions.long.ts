@@ -11,7 +11,7 @@ import { type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePorts } from '../../jepsen-style/ports.js';
 import { RespClient } from '../../jepsen-style/resp-client.js';
-import { packageRoot } from '../../src/rpc/package-root.js';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { temporaryFolder } from '../pm/real.js';
 import { condaProgram, whyNoConda } from './conda.js';
 import { run } from './processes.js';

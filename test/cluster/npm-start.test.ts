@@ -9,7 +9,7 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { freePorts } from '../../jepsen-style/ports.js';
-import { isManagerCarried } from '../../src/cli/start-folder.js';
+import { isManagerCarried } from '../../src/cli/config/start-directory.js';
 import { eventually, temporaryFolder } from '../pm/real.js';
 import { writePackage } from './npm-package.js';
 import { processesNaming } from './processes.js';

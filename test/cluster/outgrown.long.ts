@@ -13,7 +13,7 @@ import { Queue, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
 import { waitUntil } from '../../jepsen-style/processes.js';
 import { connectAdmin } from '../../src/index.js';
-import type { AdminSlot } from '../../src/rpc/admin-wire.js';
+import type { AdminSlot } from '../../src/rpc/admin/admin-wire.js';
 import { Load } from './load.js';
 import { ScannedKeys } from './scanned-keys.js';
 import { TalusCluster } from './talus-cluster.js';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { waitUntil } from '../../jepsen-style/processes.js';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
-import { readTopology } from '../../src/node/world/topology-file.js';
+import { readTopology } from '../../src/node/topology/topology-file.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
 import { buildReleased, THIRD_RELEASE } from './released-build.js';
 import { assertNothingLost, replace, WAIT_MS, Writer } from './rolling-upgrade.js';

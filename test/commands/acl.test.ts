@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { Permissions } from '../../src/commands/acl/permissions.js';
 import { commandsText } from '../../src/commands/acl/selector.js';
 import { changedUser, infoOf, NEW_USER, rulesText, type User, userOf } from '../../src/commands/acl/user.js';
-import { catalogue } from '../../src/commands/table.js';
+import { catalogue } from '../../src/commands/core/command-table.js';
 import { words } from './harness.js';
 
 const tools = {

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../src/random.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { randomDocuments } from '../conformance/random-documents.js';
 import { randomSequence } from '../conformance/random-sequence.js';
 import { randomStreams } from '../conformance/random-streams.js';

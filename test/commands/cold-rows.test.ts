@@ -6,12 +6,12 @@
 import assert from 'node:assert/strict';
 import { before, test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
-import { findRow, isRead } from '../../src/commands/table.js';
-import { seededRandom } from '../../src/random.js';
-import { stateMachine } from '../../src/scripting/machine.js';
-import type { BodyLimits } from '../../src/slot/model/body.js';
-import type { StateMachine } from '../../src/slot/model/machine.js';
+import { findRow, isRead } from '../../src/commands/core/command-table.js';
+import { seededRandom } from '../../src/runtime/random.js';
+import { stateMachine } from '../../src/scripting/state-machine.js';
+import type { StateMachine } from '../../src/slot/model/state-machine.js';
 import type { Txn, WriteContext } from '../../src/slot/model/txn.js';
+import type { BodyLimits } from '../../src/slot/model/value-body.js';
 import { CHECKPOINT, Home } from '../slot/home.js';
 import { FakeSlot } from './fake-slot.js';
 import { type Argv, run, show, words } from './harness.js';

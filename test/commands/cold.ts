@@ -1,7 +1,7 @@
 /** The whole state machine over a real slot's state, whose pages can be taken out of memory at any moment. */
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
-import { seededRandom } from '../../src/random.js';
-import type { BodyLimits } from '../../src/slot/model/body.js';
+import { seededRandom } from '../../src/runtime/random.js';
+import type { BodyLimits } from '../../src/slot/model/value-body.js';
 import { CHECKPOINT, Home } from '../slot/home.js';
 import { type Argv, show } from './harness.js';
 import { shownBy } from './shown.js';

@@ -4,8 +4,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { CommandRow } from '../../src/commands/command.js';
-import { commandTable } from '../../src/commands/table.js';
+import type { CommandRow } from '../../src/commands/core/command-spec.js';
+import { commandTable } from '../../src/commands/core/command-table.js';
 
 const GROUPS: readonly (readonly [CommandRow['group'], string])[] = [
   ['string', 'Strings'],

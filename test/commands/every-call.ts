@@ -2,8 +2,8 @@
  * Every command of the table, subcommands included, with arguments that its row accepts: what a test sends that is to hold for all of
  * them. A new row is in it by itself; where plain arguments make no sense to it, it needs an example here, and `test/node/every-phase.test.ts` says so.
  */
-import type { CommandRow } from '../../src/commands/command.js';
-import { commandTable } from '../../src/commands/table.js';
+import type { CommandRow } from '../../src/commands/core/command-spec.js';
+import { commandTable } from '../../src/commands/core/command-table.js';
 import type { Reply } from '../../src/resp/reply.js';
 
 /** Beside the plain call: what leads further than an error about the arguments. Keys lie in several slots. */

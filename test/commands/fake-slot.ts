@@ -6,8 +6,8 @@
  * PageFault at the chosen access, once, as memory does that lacks something.
  */
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
-import { seededRandom } from '../../src/random.js';
-import { hash14 } from '../../src/slot/model/hash.js';
+import { seededRandom } from '../../src/runtime/random.js';
+import { hash14 } from '../../src/slot/model/hash-slot.js';
 import {
   type KeyRecord,
   PageFault,
@@ -16,8 +16,8 @@ import {
   type Walk,
   type WriteContext,
 } from '../../src/slot/model/txn.js';
-import { expiryOf } from '../../src/slot/state/cached-record.js';
 import { isDue } from '../../src/slot/state/keyspace.js';
+import { expiryOf } from '../../src/slot/state/pool/cached-record.js';
 import { WithDoors } from '../slot/with-doors.js';
 
 export class FakeSlot {

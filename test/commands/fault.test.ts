@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { commandTable, isLocal } from '../../src/commands/table.js';
+import { commandTable, isLocal } from '../../src/commands/core/command-table.js';
 import { FakeSlot } from './fake-slot.js';
 import { execute, run, show, words } from './harness.js';
 import { NOW_MS, PREPARATION, PREPARED_MS_AGO, SCENARIOS } from './scenarios.js';

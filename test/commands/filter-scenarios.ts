@@ -1,6 +1,6 @@
 /** Calls on filters and sketches for scenarios.ts: on some that are there, on new ones, and on keys of other types. */
-import { BloomHead, headFor } from '../../src/commands/filters/bloom-chain.js';
-import { encodeCuckoo } from '../../src/commands/filters/cuckoo-filter.js';
+import { BloomHead, headFor } from '../../src/commands/probabilistic/bloom-chain.js';
+import { encodeCuckoo } from '../../src/commands/probabilistic/cuckoo-filter.js';
 
 const BLOOM_HEAD = headFor({ capacity: 5, error: 0.01, growth: 2, isFixed: false })!;
 const BLOOM_BYTES = new BloomHead(BLOOM_HEAD).bytes;

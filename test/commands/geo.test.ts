@@ -12,7 +12,7 @@ import {
   type Place,
   sine,
 } from '../../src/commands/geo/sphere.js';
-import { type Random, seededRandom } from '../../src/random.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
 
 const PLACES = 2000;
 const SEARCHES = 400;

@@ -2,14 +2,14 @@
  * Commands as one line of text against a fake slot, and replies as one line of text back.
  */
 import assert from 'node:assert/strict';
-import { InvariantError } from '../../src/assert.js';
+import { gate, isLocal, isRead, refusal } from '../../src/commands/core/command-table.js';
+import type { Outcome } from '../../src/commands/core/state-machine.js';
 import { runLocal } from '../../src/commands/server/local.js';
 import type { Session } from '../../src/commands/server/session.js';
-import type { Outcome } from '../../src/commands/state-machine.js';
-import { gate, isLocal, isRead, refusal } from '../../src/commands/table.js';
 import type { Reply } from '../../src/resp/reply.js';
-import { stateMachine } from '../../src/scripting/machine.js';
+import { stateMachine } from '../../src/scripting/state-machine.js';
 import { PageFault } from '../../src/slot/model/txn.js';
+import { InvariantError } from '../../src/util/assert.js';
 import { FakeSlot } from './fake-slot.js';
 
 export type Argv = readonly Buffer[];

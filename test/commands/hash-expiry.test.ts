@@ -1,7 +1,7 @@
 /** Fields of hashes that expire, as the manuals of Redis 7.4 and 8 tell it: no Redis of Debian has them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { sealPayload } from '../../src/rdb/payload.js';
+import { sealPayload } from '../../src/rdb/dump-payload.js';
 import { FakeSlot } from './fake-slot.js';
 import { execute, run, show, story, words } from './harness.js';
 

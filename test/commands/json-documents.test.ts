@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Random, seededRandom } from '../../src/random.js';
 import type { Reply } from '../../src/resp/reply.js';
-import { stateMachine } from '../../src/scripting/machine.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
+import { stateMachine } from '../../src/scripting/state-machine.js';
 import { FakeSlot } from './fake-slot.js';
 import { execute } from './harness.js';
 

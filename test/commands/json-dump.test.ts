@@ -1,8 +1,8 @@
 /** Documents in each encoding that versions of Redis' module have written. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { integerElement, stringElement } from '../../src/rdb/element-reader.js';
-import { sealPayload } from '../../src/rdb/payload.js';
+import { sealPayload } from '../../src/rdb/dump-payload.js';
+import { integerElement, stringElement } from '../../src/rdb/module-element-reader.js';
 import type { ModuleElement } from '../../src/rdb/value.js';
 import { writeValue } from '../../src/rdb/write-value.js';
 import { FakeSlot } from './fake-slot.js';

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { FLOAT_TYPES, narrowArrays } from '../../src/commands/json/floats.js';
 import { power } from '../../src/commands/json/power.js';
 import { PlainArray } from '../../src/commands/json/values.js';
-import { seededRandom } from '../../src/random.js';
+import { seededRandom } from '../../src/runtime/random.js';
 
 const random = seededRandom(1);
 const positive = (): number => ((1 + random.below(1e9)) / 7e8) * 10 ** (random.below(20) - 10);

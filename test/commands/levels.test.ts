@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { packageRoot } from '../../jepsen-style/processes.js';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
-import type { SlotRow } from '../../src/commands/command.js';
-import { commandTable, findRow } from '../../src/commands/table.js';
+import type { SlotRow } from '../../src/commands/core/command-spec.js';
+import { commandTable, findRow } from '../../src/commands/core/command-table.js';
 import { FakeSlot } from './fake-slot.js';
 import { execute, show, words } from './harness.js';
 

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { globMatches } from '../../src/commands/glob.js';
-import { boundsOf, namesBetween, namesLike } from '../../src/commands/names.js';
+import { boundsOf, namesBetween, namesLike } from '../../src/commands/keys/key-intervals.js';
+import { globMatches } from '../../src/commands/util/glob.js';
 import { hasKey, isWithin } from '../../src/slot/model/position.js';
 
 const text = fc.array(fc.constantFrom(...'ab*?[]\\^-'.split(''), '\xfe', '\xff', '\0'), { maxLength: 6 });

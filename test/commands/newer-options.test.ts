@@ -1,9 +1,9 @@
 /** Options of Redis 8 and Valkey 9 for older commands. test/conformance/newer-writes.long.ts compares them with the real servers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { SlotRow } from '../../src/commands/command.js';
-import { requiredLevel } from '../../src/commands/levels.js';
-import { findRow } from '../../src/commands/table.js';
+import type { SlotRow } from '../../src/commands/core/command-spec.js';
+import { findRow } from '../../src/commands/core/command-table.js';
+import { requiredLevel } from '../../src/commands/core/feature-levels.js';
 import { story, words } from './harness.js';
 
 test('BITOP compares the first string with the others', () => {

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FILTERS_LEVEL, FIRST_LEVEL } from '../../src/cluster/features.js';
-import { refusedAtLevel } from '../../src/commands/levels.js';
-import { findRow } from '../../src/commands/table.js';
-import { xxh3 } from '../../src/commands/xxh3.js';
+import { findRow } from '../../src/commands/core/command-table.js';
+import { refusedAtLevel } from '../../src/commands/core/feature-levels.js';
+import { xxh3 } from '../../src/commands/util/xxh3.js';
 import { FakeSlot } from './fake-slot.js';
 import { run, words } from './harness.js';
 

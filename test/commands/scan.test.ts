@@ -1,8 +1,8 @@
 /** SCAN's promise over one slot, and patterns. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { globMatches } from '../../src/commands/glob.js';
-import { seededRandom } from '../../src/random.js';
+import { globMatches } from '../../src/commands/util/glob.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { FakeSlot } from './fake-slot.js';
 import { execute, run, words } from './harness.js';
 

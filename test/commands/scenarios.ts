@@ -2,7 +2,7 @@
  * For each row that touches a slot: calls on a few prepared keys, which find something, nothing, or the wrong type.
  */
 import assert from 'node:assert/strict';
-import { sealPayload } from '../../src/rdb/payload.js';
+import { sealPayload } from '../../src/rdb/dump-payload.js';
 import type { Value } from '../../src/rdb/value.js';
 import { writeValue } from '../../src/rdb/write-value.js';
 import { FILTER_PREPARATION, FILTER_SCENARIOS } from './filter-scenarios.js';

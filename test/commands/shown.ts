@@ -1,7 +1,7 @@
 /** The commands with their replies as text: the state machine of slots whose replies a test reads. */
 import type { Reply } from '../../src/resp/reply.js';
-import { stateMachine } from '../../src/scripting/machine.js';
-import type { StateMachine } from '../../src/slot/model/machine.js';
+import { stateMachine } from '../../src/scripting/state-machine.js';
+import type { StateMachine } from '../../src/slot/model/state-machine.js';
 
 export function shownBy(show: (reply: Reply) => string): StateMachine<string> {
   return {

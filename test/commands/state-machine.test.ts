@@ -1,9 +1,9 @@
 /** How runs end: replies, mistakes, our own faults, and what the slot is told to do with the effects. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { InvariantError } from '../../src/assert.js';
-import { stateMachine } from '../../src/scripting/machine.js';
+import { stateMachine } from '../../src/scripting/state-machine.js';
 import { PageFault, type Txn } from '../../src/slot/model/txn.js';
+import { InvariantError } from '../../src/util/assert.js';
 import { FakeSlot } from './fake-slot.js';
 import { run, show, words } from './harness.js';
 

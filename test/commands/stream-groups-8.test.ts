@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { STREAMS_8_LEVEL } from '../../src/cluster/features.js';
-import { seededRandom } from '../../src/random.js';
-import { itemsOf } from '../../src/transfer/replies.js';
+import { itemsOf } from '../../src/import-export/client/reply-accessors.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { FakeSlot } from './fake-slot.js';
 import { execute, run, story, words } from './harness.js';
 

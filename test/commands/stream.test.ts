@@ -1,8 +1,8 @@
 /** Streams where a real Redis can't be compared with: ids by the clock, and what a large stream costs. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../src/random.js';
-import { BODY_LIMITS } from '../../src/slot/model/body.js';
+import { seededRandom } from '../../src/runtime/random.js';
+import { BODY_LIMITS } from '../../src/slot/model/value-body.js';
 import { CHECKPOINT, Home } from '../slot/home.js';
 import { FakeSlot } from './fake-slot.js';
 import { run, show, words } from './harness.js';

@@ -1,8 +1,8 @@
 /** What a real Redis can't be asked: the bounds of this project, blind writes, and time standing still. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { formatLongDouble, parseLongDouble } from '../../src/commands/long-double.js';
 import { valueBytesMax } from '../../src/commands/strings/value.js';
+import { formatLongDouble, parseLongDouble } from '../../src/commands/util/long-double.js';
 import { FakeSlot } from './fake-slot.js';
 import { execute, run, show } from './harness.js';
 

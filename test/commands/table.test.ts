@@ -10,7 +10,7 @@ import {
   isWrite,
   type Request,
   refusal,
-} from '../../src/commands/table.js';
+} from '../../src/commands/core/command-table.js';
 import { show, words } from './harness.js';
 
 const all = commandTable.flatMap((row) => [row, ...(row.subcommands ?? [])]);

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { after, before, test } from 'node:test';
-import { words } from '../../src/bytes.js';
 import { changedUser, NEW_USER } from '../../src/commands/acl/user.js';
-import { CommandError } from '../../src/commands/command.js';
-import { catalogue } from '../../src/commands/table.js';
+import { CommandError } from '../../src/commands/core/command-spec.js';
+import { catalogue } from '../../src/commands/core/command-table.js';
 import type { Reply } from '../../src/resp/reply.js';
+import { words } from '../../src/util/bytes.js';
 import { RealRedis } from './real-redis.js';
 
 const tools = {

@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { commandTable } from '../../src/commands/table.js';
-import { seededRandom } from '../../src/random.js';
+import { commandTable } from '../../src/commands/core/command-table.js';
 import type { Reply } from '../../src/resp/reply.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { show, words } from '../commands/harness.js';
 import { corpus } from './corpus.js';
 import { exceptionFor, rowExceptions } from './exceptions.js';

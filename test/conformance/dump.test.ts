@@ -3,12 +3,12 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { type Random, seededRandom } from '../../src/random.js';
+import { openPayload, sealPayload } from '../../src/rdb/dump-payload.js';
 import { Input, ShortInput } from '../../src/rdb/input.js';
-import { openPayload, sealPayload } from '../../src/rdb/payload.js';
 import { readValue } from '../../src/rdb/read-value.js';
 import type { Part } from '../../src/rdb/value.js';
 import { parseDouble } from '../../src/resp/number.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { execute, show, words } from '../commands/harness.js';
 import { type Elements, oldValue } from '../rdb/old-layouts.js';

@@ -1,7 +1,7 @@
 /** All commands together, on three replicas whose pages come and go and whose nodes restart, beside a real Redis and beside plain values. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { commandTable, isLocal } from '../../src/commands/table.js';
+import { commandTable, isLocal } from '../../src/commands/core/command-table.js';
 import { compareEverything, NEWER } from './everything.js';
 import { randomNewer } from './random-newer.js';
 import { stepsOf } from './steps.js';

@@ -5,9 +5,9 @@
  * Commands go to both sides in batches, so that neither waits for the other.
  */
 import assert from 'node:assert/strict';
-import { type Random, seededRandom } from '../../src/random.js';
 import type { Protocol } from '../../src/resp/encoder.js';
 import type { Reply } from '../../src/resp/reply.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
 import type { Argv } from '../commands/harness.js';
 import { ModelMachine, RedisMachine } from './machines.js';
 import { assertAlike, assertSame } from './pair.js';

@@ -2,13 +2,13 @@
  * Where this project and the Redis at hand may differ, each with its reason. The rows follow Redis 7.4; Debian's is 7.0.15.
  */
 
-import { bloomRows } from '../../src/commands/filters/bloom.js';
-import { countMinRows } from '../../src/commands/filters/count-min.js';
-import { cuckooRows } from '../../src/commands/filters/cuckoo.js';
-import { digestRows } from '../../src/commands/filters/digests.js';
-import { topRows } from '../../src/commands/filters/top.js';
-import { hashExpiryRows } from '../../src/commands/hashes/expiry.js';
+import { hashExpiryRows } from '../../src/commands/hashes/field-expiry.js';
 import { jsonRows } from '../../src/commands/json/json.js';
+import { bloomRows } from '../../src/commands/probabilistic/bloom-commands.js';
+import { countMinRows } from '../../src/commands/probabilistic/count-min-commands.js';
+import { cuckooRows } from '../../src/commands/probabilistic/cuckoo-commands.js';
+import { digestRows } from '../../src/commands/probabilistic/tdigest-commands.js';
+import { topRows } from '../../src/commands/probabilistic/topk-commands.js';
 import { streamDeleteRows } from '../../src/commands/streams/delete.js';
 import { streamIdempotenceRows } from '../../src/commands/streams/idempotence.js';
 import { streamNackRows } from '../../src/commands/streams/nack.js';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
-import { seededRandom } from '../../src/random.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { words } from '../commands/harness.js';
 import { Home } from '../slot/home.js';
 import { noLeftovers } from '../slot/leftovers.js';

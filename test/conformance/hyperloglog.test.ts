@@ -1,7 +1,7 @@
 /** HyperLogLogs: the same counts as a real Redis', and bytes that each of the two takes from the other. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { type Random, seededRandom } from '../../src/random.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { show, words } from '../commands/harness.js';
 import { Pair } from './pair.js';
 

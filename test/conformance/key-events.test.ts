@@ -1,7 +1,7 @@
 /** Keyspace events have the names and the order that they have in Redis. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { commandTable, findRow, isWrite } from '../../src/commands/table.js';
+import { commandTable, findRow, isWrite } from '../../src/commands/core/command-table.js';
 import { words } from '../commands/harness.js';
 import { COMMON_LINES, eventStories, unverifiedEventStories } from './corpus-events.js';
 import { casesOf } from './corpus-redis-8.js';

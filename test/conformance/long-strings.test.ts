@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { type Random, seededRandom } from '../../src/random.js';
-import { BODY_LIMITS } from '../../src/slot/model/body.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
+import { BODY_LIMITS } from '../../src/slot/model/value-body.js';
 import { show } from '../commands/harness.js';
 import { shownBy } from '../commands/shown.js';
 import { CHECKPOINT, Home } from '../slot/home.js';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import type { Protocol } from '../../src/resp/encoder.js';
 import type { Reply } from '../../src/resp/reply.js';
-import { stateMachine } from '../../src/scripting/machine.js';
+import { stateMachine } from '../../src/scripting/state-machine.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { type Argv, execute, show } from '../commands/harness.js';
 import { overTheWire } from './pair.js';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { commandTable } from '../../src/commands/table.js';
+import { commandTable } from '../../src/commands/core/command-table.js';
 import { allVerdicts, PAGE, tableOf } from './modules-table.js';
 
 /** A write is applied without knowing its client's protocol, so it can't be refused for RESP2. The second call finds the element gone. */

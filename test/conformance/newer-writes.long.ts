@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { type Random, seededRandom } from '../../src/random.js';
 import type { Reply } from '../../src/resp/reply.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { FakeSession } from '../commands/fake-node.js';
 import { show, words } from '../commands/harness.js';
 import { type CondaServer, startServer } from './conda-servers.js';

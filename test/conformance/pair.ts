@@ -5,8 +5,8 @@
  * RESP3 that is the shape as well: a map is no array, a score no string. Answers that hold a clock may differ by the time between the two calls; lists of keys have no order to agree on.
  */
 import assert from 'node:assert/strict';
+import { gate, isLocal, refusal } from '../../src/commands/core/command-table.js';
 import { runLocal } from '../../src/commands/server/local.js';
-import { gate, isLocal, refusal } from '../../src/commands/table.js';
 import { ReplyDecoder } from '../../src/resp/decoder.js';
 import { encodeReply, type Protocol } from '../../src/resp/encoder.js';
 import type { Reply } from '../../src/resp/reply.js';

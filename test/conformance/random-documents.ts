@@ -2,7 +2,7 @@
  * Seeded commands on a few JSON documents. Some values fit a cell of the document's rows and some don't, so that edits meet both forms, and
  * values that grow from one into the other.
  */
-import { type Random, seededRandom } from '../../src/random.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
 
 type Line = readonly string[];
 type Make = (dice: DocumentDice) => Line;

@@ -2,7 +2,7 @@
  * Seeded commands of all kinds together: those of random-sequence.ts and random-streams.ts, what neither has, and calls that make no sense,
  * which are others with a word too many, too few, or another one.
  */
-import { type Random, seededRandom } from '../../src/random.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { randomSequence } from './random-sequence.js';
 import { randomStreams } from './random-streams.js';
 

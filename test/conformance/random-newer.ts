@@ -1,5 +1,5 @@
 /** Seeded commands that came after the Redis at hand, among all others: fields and keys that soon die, guarded and bounded changes. */
-import { seededRandom } from '../../src/random.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { randomDocuments } from './random-documents.js';
 import { randomEverything } from './random-everything.js';
 import { FILTER_MAKERS } from './random-filters.js';

@@ -3,7 +3,7 @@
  *
  * Times are far away or long past, and no two are close: what one millisecond more or less decides would prove nothing.
  */
-import { type Random, seededRandom } from '../../src/random.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
 
 const KEYS = ['a', 'b', 'c', 'd', 'e:1', 'e:2'];
 const VALUES = [

@@ -5,7 +5,7 @@
  * Every group has both its consumers from the start, because Redis 7.0 makes those that get nothing later than 7.2 does. Trimming by
  * about is left out: what it keeps depends on the bytes of Redis' nodes.
  */
-import { type Random, seededRandom } from '../../src/random.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
 
 type Line = readonly string[];
 type Make = (dice: StreamDice) => readonly Line[];

@@ -1,8 +1,8 @@
 /** Compares Talus, and the expectations that the short tests rely on, with a real Redis 8. Skipped if none can be had. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { seededRandom } from '../../src/random.js';
 import type { Reply } from '../../src/resp/reply.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { execute, show, words } from '../commands/harness.js';
 import { findServer } from './conda-servers.js';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
-import { stateMachine } from '../../src/scripting/machine.js';
+import { stateMachine } from '../../src/scripting/state-machine.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { show, words } from '../commands/harness.js';
 import { casesOf, replyStories } from './corpus-redis-8.js';

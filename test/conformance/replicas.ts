@@ -4,15 +4,15 @@
  */
 import assert from 'node:assert/strict';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
-import { gate, isRead } from '../../src/commands/table.js';
-import { type Random, seededRandom } from '../../src/random.js';
+import { gate, isRead } from '../../src/commands/core/command-table.js';
 import { ReplyDecoder } from '../../src/resp/decoder.js';
 import { encodeReply, type Protocol } from '../../src/resp/encoder.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { ReplyWriter } from '../../src/resp/writer.js';
-import type { BodyLimits } from '../../src/slot/model/body.js';
-import type { CommandEntry } from '../../src/slot/model/entry.js';
-import type { StateMachine } from '../../src/slot/model/machine.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
+import type { CommandEntry } from '../../src/slot/model/log-entry.js';
+import type { StateMachine } from '../../src/slot/model/state-machine.js';
+import type { BodyLimits } from '../../src/slot/model/value-body.js';
 import type { Argv } from '../commands/harness.js';
 import { shownBy } from '../commands/shown.js';
 import { CHECKPOINT, Home } from '../slot/home.js';

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { commandTable, findRow } from '../../src/commands/table.js';
+import { commandTable, findRow } from '../../src/commands/core/command-table.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { FakeSession, fakeTable } from '../commands/fake-node.js';
 import { words } from '../commands/harness.js';

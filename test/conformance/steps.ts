@@ -2,9 +2,9 @@
  * Commands as clients send them in bulk: one by one, and now and then several as one transaction, where commands that wait for
  * something answer at once.
  */
-import { gate } from '../../src/commands/table.js';
-import { type Random, seededRandom } from '../../src/random.js';
+import { gate } from '../../src/commands/core/command-table.js';
 import type { Reply } from '../../src/resp/reply.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
 import type { Argv } from '../commands/harness.js';
 
 export interface Step {

@@ -1,12 +1,12 @@
 /** A slot's real state with its pages, all of it in memory: commands one after the other, without a log, checkpoints or faults. */
 
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
-import { gate, isRead, refusal } from '../../src/commands/table.js';
-import { seededRandom } from '../../src/random.js';
+import { gate, isRead, refusal } from '../../src/commands/core/command-table.js';
 import type { Reply } from '../../src/resp/reply.js';
-import { stateMachine } from '../../src/scripting/machine.js';
-import { RangeCache } from '../../src/slot/state/ranges.js';
-import { SlotState } from '../../src/slot/state/state.js';
+import { seededRandom } from '../../src/runtime/random.js';
+import { stateMachine } from '../../src/scripting/state-machine.js';
+import { RangeCache } from '../../src/slot/state/scan/scan-index-loader.js';
+import { SlotState } from '../../src/slot/state/slot-state.js';
 import { WriteTxn } from '../../src/slot/state/write-txn.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import type { Argv } from '../commands/harness.js';

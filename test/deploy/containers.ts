@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
-import { packageRoot } from '../../src/rpc/package-root.js';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { type KubernetesObject, render } from './helm.js';
 
 export interface Container {

@@ -5,7 +5,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
-import { packageRoot } from '../../src/rpc/package-root.js';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { run } from '../cluster/processes.js';
 
 /** A layer for AWS Lambda, of which nothing but the two programs in its archive is used. */

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
-import { packageRoot } from '../../src/rpc/package-root.js';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { whyNoNamespaces } from '../cluster/namespaces.js';
 import { runInScratch } from './machines.js';
 import { findUntested, PAGE } from './operations-page.js';

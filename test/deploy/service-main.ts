@@ -7,7 +7,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { packageRoot } from '../../src/rpc/package-root.js';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { end, makeNetwork } from './machines.js';
 
 const UNITS = '/etc/systemd/system';

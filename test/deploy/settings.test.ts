@@ -8,12 +8,12 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { parse } from 'yaml';
 import type { z } from 'zod';
-import { environmentName, loadConfig } from '../../src/config.js';
-import { portsOf } from '../../src/node/disk/admission.js';
-import { type NodeConfig, nodeConfigSchema } from '../../src/node/world/config.js';
+import { type NodeConfig, nodeConfigSchema } from '../../src/node/config/config.js';
+import { portsOf } from '../../src/node/disk/data-directory-check.js';
 import { pmConfigSchema } from '../../src/pm/config.js';
-import { ownManagerAddress } from '../../src/rpc/manager-addresses.js';
-import { packageRoot, packageVersion } from '../../src/rpc/package-root.js';
+import { packageRoot, packageVersion } from '../../src/rpc/grpc/package-root.js';
+import { ownManagerAddress } from '../../src/rpc/placement/manager-addresses.js';
+import { environmentName, loadConfig } from '../../src/runtime/config.js';
 
 const DEPLOY = join(packageRoot(), 'deploy');
 const read = (...path: readonly string[]): string => readFileSync(join(DEPLOY, ...path), 'utf8');

@@ -5,18 +5,18 @@
  * If this file stops compiling because you added a property, add it to the golden file. Never rename or remove one there.
  */
 import type { Manifest } from '../../src/backup/manifest.js';
-import type { Finding } from '../../src/cli/findings.js';
+import type { Finding } from '../../src/cli/diagnostics/doctor-findings.js';
 import type { MetadataTxn } from '../../src/cluster/metadata-slot.js';
 import type { Boot, Topology, UserInfo } from '../../src/cluster/topology.js';
 import type { TopologyChange } from '../../src/cluster/topology-change.js';
 import type * as talus from '../../src/index.js';
-import type { Note } from '../../src/node/replicas/damaged-replicas.js';
-import type { StoredIdentity } from '../../src/node/world/data-folder.js';
-import type { StoredRuns } from '../../src/node/world/run-history.js';
-import type * as views from '../../src/pm/board/wire.js';
+import type { StoredIdentity } from '../../src/node/identity/data-directory.js';
+import type { StoredRuns } from '../../src/node/identity/run-history.js';
+import type { Note } from '../../src/node/replicas/corrupt-replicas.js';
+import type * as views from '../../src/pm/dashboard/wire.js';
 import type { GroupRow } from '../../src/pm/group-row.js';
 import type { ClusterRecord, NodeRecord, RemovedNode } from '../../src/pm/model.js';
-import type { Operation } from '../../src/pm/moves/operation.js';
+import type { Operation } from '../../src/pm/operations/operation.js';
 import type { StoredRecord } from '../../src/pm/stores/embedded.js';
 import type { ChangeRow, TableRow } from '../../src/pm/table-records.js';
 import type packageExports from './golden/exports.json';

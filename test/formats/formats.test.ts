@@ -10,7 +10,7 @@ import { after, before, test } from 'node:test';
 import type { Command } from 'commander';
 import { waitUntil } from '../../jepsen-style/processes.js';
 import { talusProgram } from '../../src/cli/program.js';
-import { packageRoot } from '../../src/rpc/package-root.js';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { run } from '../cluster/processes.js';
 import { TALUS, TalusCluster } from '../cluster/talus-cluster.js';
 import { listLeaves } from './shape.js';

@@ -1,7 +1,7 @@
 /** No command's work grows with the square of what it is given, or of what its keys hold. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { commandTable, findRow } from '../../src/commands/table.js';
+import { commandTable, findRow } from '../../src/commands/core/command-table.js';
 import { callStories, commandsOf } from './call-stories.js';
 import { KINDS } from './calls.js';
 import { CLUSTER, type Story, tooSteep } from './growth.js';

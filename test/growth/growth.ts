@@ -5,7 +5,7 @@
  * Ten times the parts may cost ten times the steps, and somewhat more where trees grow by a level; a copy inside a loop costs a hundred times as
  * many. Functions are judged one by one, because one that is quick hides among the slow ones until its user has a million parts.
  */
-import { BODY_LIMITS, type BodyLimits } from '../../src/slot/model/body.js';
+import { BODY_LIMITS, type BodyLimits } from '../../src/slot/model/value-body.js';
 import { probe } from '../sim/probes.js';
 import { QuietCluster } from './quiet-cluster.js';
 import { StepCounter, type Steps } from './steps.js';

@@ -1,7 +1,7 @@
 /** Many requests wait for keys that a unit has locked: one more costs the same, however many wait before it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { releaseStep, type UnitStep } from '../../src/slot/model/steps.js';
+import { releaseStep, type UnitStep } from '../../src/slot/model/internal-commands.js';
 import { Group, SETTINGS } from '../slot/group.js';
 import { NOWHERE, type Story, tooSteep } from './growth.js';
 

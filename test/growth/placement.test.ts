@@ -1,9 +1,9 @@
 /** What the placement manager does for many slots, tables and nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { placeLeaders } from '../../src/pm/balance.js';
-import { planResize } from '../../src/pm/copies/resize.js';
-import { planPlacement } from '../../src/pm/plan.js';
+import { placeLeaders } from '../../src/pm/leader-balance-plan.js';
+import { planPlacement } from '../../src/pm/replica-placement.js';
+import { planResize } from '../../src/pm/replicas/resize.js';
 import { clusterView } from '../../src/pm/services/views.js';
 import { World, type WorldNode, type WorldPm } from '../pm/world.js';
 import { NOWHERE, type Story, type Theatre, tooSteep } from './growth.js';

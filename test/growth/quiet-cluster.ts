@@ -1,5 +1,5 @@
 /** A whole cluster in this process, with a node's own settings and no faults, in the simulator's time: nothing runs but what is asked for. */
-import { nodeConfigSchema, settingsOf } from '../../src/node/world/config.js';
+import { nodeConfigSchema, settingsOf } from '../../src/node/config/config.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { QUIET_WORLD } from '../sim/crash-script.js';
 import type { ClientConnection } from '../sim/sim-client.js';

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Applier, type ApplierHost } from '../../src/slot/apply/applier.js';
-import type { StateMachine } from '../../src/slot/model/machine.js';
-import type { Loader } from '../../src/slot/state/loader.js';
-import type { SlotState } from '../../src/slot/state/state.js';
+import type { StateMachine } from '../../src/slot/model/state-machine.js';
+import type { Loader } from '../../src/slot/state/pool/loader.js';
+import type { SlotState } from '../../src/slot/state/slot-state.js';
 import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
 import { NOWHERE, type Story, tooSteep } from './growth.js';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type AppendTransaction, checkAppends } from '../../jepsen-style/checkers/append.js';
-import { seededRandom } from '../../src/random.js';
+import { seededRandom } from '../../src/runtime/random.js';
 
 /** `x+1` appends, `x=1,2` reads. */
 function did(label: string, start: number, end: number, ...words: readonly string[]): AppendTransaction {

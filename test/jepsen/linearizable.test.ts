@@ -8,7 +8,7 @@ import { minimise } from '../../jepsen-style/checkers/explain.js';
 import { checkKeys } from '../../jepsen-style/checkers/keys.js';
 import { checkLinearizable, type TimedAction } from '../../jepsen-style/checkers/linearizable.js';
 import { type RegisterAction, registerModel, type State } from '../../jepsen-style/checkers/models.js';
-import { type Random, seededRandom } from '../../src/random.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { isLinearizableByTrial, legalHistory, randomHistory } from './oracle.js';
 
 type Timed = TimedAction<RegisterAction>;

@@ -11,7 +11,7 @@ import {
   registerModel,
   type State,
 } from '../../jepsen-style/checkers/models.js';
-import type { Random } from '../../src/random.js';
+import type { Random } from '../../src/runtime/random.js';
 
 export function isLinearizableByTrial<Action>(
   model: Model<Action>,

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TableInfo } from '../../src/cluster/topology.js';
-import { Access } from '../../src/node/clients/access.js';
-import { hashPassword } from '../../src/password.js';
+import { Access } from '../../src/node/clients/auth/password-verifier.js';
+import { hashPassword } from '../../src/util/password.js';
 
 async function table(password: string | undefined): Promise<TableInfo> {
   const hash = password === undefined ? {} : { passwordHash: await hashPassword(password) };

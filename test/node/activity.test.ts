@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Registry } from 'prom-client';
-import { findRow } from '../../src/commands/table.js';
-import { commandMetrics } from '../../src/node/measures/command-metrics.js';
-import { CommandStats } from '../../src/node/measures/command-stats.js';
-import { SlowLog } from '../../src/node/measures/slow-log.js';
-import { ActivityReader } from '../../src/node/ops/activity.js';
+import { findRow } from '../../src/commands/core/command-table.js';
+import { ActivityReader } from '../../src/node/admin/activity.js';
+import { commandMetrics } from '../../src/node/stats/command-metrics.js';
+import { CommandStats } from '../../src/node/stats/command-stats.js';
+import { SlowLog } from '../../src/node/stats/slow-log.js';
 import { bulk, error } from '../../src/resp/reply.js';
 
 const CALLER = { connection: { remoteAddress: '127.0.0.1:1' }, name: '', current: { databaseId: 0 } };

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeInfo } from '../../src/cluster/topology.js';
-import { peersOf } from '../../src/node/world/members.js';
+import { peersOf } from '../../src/node/topology/members.js';
 
 function node(nodeId: number, peerPort: number, registeredEpoch?: number): NodeInfo {
   const ports = { peerPort, respPort: 1, clusterPort: 2, httpPort: 3 };

@@ -1,8 +1,8 @@
 /** A node's coming and going reaches the awake at once, and sleepers some at a time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { NodeSlot } from '../../src/node/node-slot.js';
 import { WakeQueue } from '../../src/node/replicas/wake-queue.js';
-import type { NodeSlot } from '../../src/node/world/node-slot.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 
 const clock = new VirtualClock();

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { BlockedCall } from '../../src/node/clients/blocked/call.js';
+import { BlockedCall } from '../../src/node/clients/blocked/blocked-call.js';
 import { BlockedCalls } from '../../src/node/routing/blocked-calls.js';
 import type { RouteOutcome, RouteRequest } from '../../src/node/routing/route.js';
 import type { Ending } from '../../src/resp/handler.js';

@@ -4,10 +4,10 @@ import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { freePorts } from '../../jepsen-style/ports.js';
-import { runNodeProcess } from '../../src/cli/node-process.js';
+import { runNodeProcess } from '../../src/cli/server/node-process.js';
+import { nodeConfigSchema } from '../../src/node/config/config.js';
 import { bootstrap, bootstrapNotes, verdictOn } from '../../src/node/disk/bootstrap.js';
-import { nodeConfigSchema } from '../../src/node/world/config.js';
-import { IDENTITY_FILE, TOPOLOGY_FILE } from '../../src/node/world/data-folder.js';
+import { IDENTITY_FILE, TOPOLOGY_FILE } from '../../src/node/identity/data-directory.js';
 import { startTestPm } from '../pm/cluster.js';
 import { eventually, temporaryFolder } from '../pm/real.js';
 

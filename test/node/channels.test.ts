@@ -1,14 +1,14 @@
 /** Channels of several nodes, over connections that the test makes and breaks. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Channels } from '../../src/node/channels/channels.js';
-import { EventClasses } from '../../src/node/channels/event-classes.js';
-import type { Subscriber } from '../../src/node/channels/subscriptions.js';
-import { type Topic, topicOf } from '../../src/node/channels/topic.js';
-import { decodeChannelFrame, encodeChannelFrame } from '../../src/node/channels/wire.js';
-import { TopologyView } from '../../src/node/world/topology.js';
+import { EventClasses } from '../../src/node/pubsub/keyspace-events.js';
+import { Channels } from '../../src/node/pubsub/pubsub.js';
+import type { Subscriber } from '../../src/node/pubsub/subscriptions.js';
+import { type Topic, topicOf } from '../../src/node/pubsub/topic.js';
+import { decodeChannelFrame, encodeChannelFrame } from '../../src/node/pubsub/wire.js';
+import { TopologyView } from '../../src/node/topology/topology-view.js';
 import type { Reply } from '../../src/resp/reply.js';
-import { isAnswer, type Lane } from '../../src/rpc/transport.js';
+import { isAnswer, type Lane } from '../../src/rpc/transport/transport.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 import { table } from './session-world.js';
 

@@ -1,9 +1,9 @@
 /** What INFO counts of commands: on the road that requests take, and figures that add up. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { findRow } from '../../src/commands/table.js';
-import { CommandStats } from '../../src/node/measures/command-stats.js';
-import { Rates } from '../../src/node/measures/rates.js';
+import { findRow } from '../../src/commands/core/command-table.js';
+import { CommandStats } from '../../src/node/stats/command-stats.js';
+import { Rates } from '../../src/node/stats/rates.js';
 import { bulk, error } from '../../src/resp/reply.js';
 import { SessionWorld, table } from './session-world.js';
 

@@ -1,7 +1,7 @@
 /** What operators are told of hash slots and keys: what they cost, which are the hottest, and what lies in them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HeavyHitters } from '../../src/node/measures/hot-keys.js';
+import { HeavyHitters } from '../../src/node/stats/hot-keys.js';
 import { SessionWorld, table } from './session-world.js';
 
 const SLOT_OF_KEY = 12_539;

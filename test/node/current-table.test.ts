@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { hashPassword } from '../../src/password.js';
+import { hashPassword } from '../../src/util/password.js';
 import { SessionWorld, table } from './session-world.js';
 
 const NOAUTH = '-NOAUTH Authentication required.';

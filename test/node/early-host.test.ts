@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TableInfo } from '../../src/cluster/topology.js';
-import { EarlyHost } from '../../src/node/clients/early-host.js';
-import { hashPassword } from '../../src/password.js';
+import { EarlyHost } from '../../src/node/clients/startup-deps.js';
+import { hashPassword } from '../../src/util/password.js';
 import { SessionWorld, table } from './session-world.js';
 
 /** The world's node, before it is open; `kept`: the tables that it knew when it last ran. */

@@ -1,10 +1,10 @@
 /** Who asked hears an answer or sees the connection close, whatever the command and whatever state its node is in. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { CommandRow } from '../../src/commands/command.js';
-import { gate, refusal } from '../../src/commands/table.js';
-import { EarlyHost } from '../../src/node/clients/early-host.js';
+import type { CommandRow } from '../../src/commands/core/command-spec.js';
+import { gate, refusal } from '../../src/commands/core/command-table.js';
 import type { Port, SessionHost } from '../../src/node/clients/session.js';
+import { EarlyHost } from '../../src/node/clients/startup-deps.js';
 import { ReplyDecoder } from '../../src/resp/decoder.js';
 import { everyCall, everyQuestion, type Question } from '../commands/every-call.js';
 import { encodeCommand } from '../sim/workload.js';

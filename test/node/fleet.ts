@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict';
 import type { TableInfo } from '../../src/cluster/topology.js';
-import { gate, type Request } from '../../src/commands/table.js';
+import { gate, type Request } from '../../src/commands/core/command-table.js';
 import { Forwarder, type Leadership, type RemovalAnswer } from '../../src/node/routing/forwarder.js';
-import { Leaders } from '../../src/node/routing/leaders.js';
+import { Leaders } from '../../src/node/routing/leader-cache.js';
 import { encodePayload, type Payload } from '../../src/node/routing/payload.js';
 import type { CommandSender, RouteOutcome } from '../../src/node/routing/route.js';
 import { Router } from '../../src/node/routing/router.js';
@@ -16,8 +16,8 @@ import { encodeReply } from '../../src/resp/encoder.js';
 import { bulk, type Reply } from '../../src/resp/reply.js';
 import { ReplyWriter } from '../../src/resp/writer.js';
 import type { LogPlace } from '../../src/slot/apply/applier.js';
-import type { AckQuestion } from '../../src/slot/requests/acks.js';
 import type { RefusalReason, SlotRequest } from '../../src/slot/requests/request.js';
+import type { AckQuestion } from '../../src/slot/requests/wait-acks.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 
 export const SELF = 1;

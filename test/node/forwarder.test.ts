@@ -1,7 +1,6 @@
 /** The serving side of a forwarded request, and what a malformed peer may and may not do. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FormatError } from '../../src/bytes.js';
 import { Forwarder, type LocalSlots } from '../../src/node/routing/forwarder.js';
 import {
   decodeReplyMessage,
@@ -12,8 +11,9 @@ import {
 import { encodeReply } from '../../src/resp/encoder.js';
 import { array, bulk, type Reply } from '../../src/resp/reply.js';
 import { ReplyWriter } from '../../src/resp/writer.js';
-import type { AckQuestion } from '../../src/slot/requests/acks.js';
 import type { SlotRequest } from '../../src/slot/requests/request.js';
+import type { AckQuestion } from '../../src/slot/requests/wait-acks.js';
+import { FormatError } from '../../src/util/bytes.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 import { Fleet } from './fleet.js';
 

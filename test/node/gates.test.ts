@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { catalogue } from '../../src/commands/table.js';
-import { activeGates, GATES, gatesOf } from '../../src/node/clients/gates.js';
-import { packageRoot } from '../../src/rpc/package-root.js';
+import { catalogue } from '../../src/commands/core/command-table.js';
+import { activeGates, GATES, gatesOf } from '../../src/node/clients/request-checks.js';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { SessionWorld, table } from './session-world.js';
 
 const namesOf = (gates: number): readonly string[] =>

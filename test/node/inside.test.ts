@@ -1,7 +1,7 @@
 /** What operators see and do on a running node: other clients, pauses, slow commands, latencies, settings. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { hashPassword } from '../../src/password.js';
+import { hashPassword } from '../../src/util/password.js';
 import { SessionWorld, table } from './session-world.js';
 
 const fieldsOf = (line: string) => Object.fromEntries(line.split(' ').map((field) => field.split('=')));

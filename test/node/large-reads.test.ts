@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { silentLog } from '../../src/env.js';
 import { FairScheduler } from '../../src/resp/fair-scheduler.js';
-import { systemEnv } from '../../src/system-env.js';
+import { silentLog } from '../../src/runtime/env.js';
+import { systemEnv } from '../../src/runtime/system-env.js';
 import { type Client, SessionWorld, table } from './session-world.js';
 
 const CLIENTS = 16;

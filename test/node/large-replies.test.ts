@@ -1,10 +1,10 @@
 /** Large replies over real streams between two nodes: they arrive whole, side by side, and others' small ones don't wait for them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '../../src/env.js';
 import { Forwarder, type ForwardOutcome, type LocalSlots } from '../../src/node/routing/forwarder.js';
 import { array, bulk, type Reply } from '../../src/resp/reply.js';
-import { systemEnv } from '../../src/system-env.js';
+import { silentLog } from '../../src/runtime/env.js';
+import { systemEnv } from '../../src/runtime/system-env.js';
 import { joinAll, startNode, type TestNode } from '../rpc/loopback.js';
 
 const ITEMS = 50;

@@ -1,7 +1,7 @@
 /** Who leads, as far as a node knows: knowledge only moves to higher terms, and what was refused is not believed again by itself. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Leaders } from '../../src/node/routing/leaders.js';
+import { Leaders } from '../../src/node/routing/leader-cache.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 
 function leaders(): Leaders {

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { managerTable } from '../../src/cluster/manager-table.js';
-import { silentLog } from '../../src/env.js';
 import { ManagerReplica, type ManagerReplicaHost } from '../../src/node/replicas/manager-replica.js';
-import { Leaders } from '../../src/node/routing/leaders.js';
-import { TopologyView } from '../../src/node/world/topology.js';
-import { seededRandom } from '../../src/random.js';
+import { Leaders } from '../../src/node/routing/leader-cache.js';
+import { TopologyView } from '../../src/node/topology/topology-view.js';
+import { silentLog } from '../../src/runtime/env.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { Scheduler } from '../sim/scheduler.js';
 import { ProcessLife } from '../sim/sim-env.js';
 import { addressOf } from '../sim/sim-placement.js';

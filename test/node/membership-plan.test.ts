@@ -11,12 +11,12 @@ import {
   LAG_ENTRIES_MAX,
   type MembershipStep,
   planMembers,
-} from '../../src/node/world/membership-plan.js';
+} from '../../src/node/topology/membership-plan.js';
 import { changeMembership, planMembership } from '../../src/raft/membership.js';
 import type { Configuration, MemberId } from '../../src/raft/message.js';
 import type { PeerProgress } from '../../src/raft/progress.js';
 import type { ConfigurationChange } from '../../src/raft/ready.js';
-import { memberOf, nodeOf } from '../../src/slot/model/descriptor.js';
+import { memberOf, nodeOf } from '../../src/slot/model/replica-descriptor.js';
 import { plain } from '../raft/network.js';
 
 const LAST_INDEX = 10_000;

@@ -1,12 +1,12 @@
 /** The acting part of membership changes: which groups it looks at, how often it tries, and what it says. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Memberships } from '../../src/node/replicas/memberships.js';
-import type { NodeSlot } from '../../src/node/world/node-slot.js';
+import type { NodeSlot } from '../../src/node/node-slot.js';
+import { Memberships } from '../../src/node/replicas/membership-changer.js';
 import type { ConfigurationResult } from '../../src/raft/leader.js';
 import type { Configuration, MemberId } from '../../src/raft/message.js';
 import type { ConfigurationChange } from '../../src/raft/ready.js';
-import { OwnKeys } from '../../src/slot/state/own-keys.js';
+import { OwnKeys } from '../../src/slot/state/key-ownership.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 import { plain } from '../raft/network.js';
 

@@ -1,8 +1,8 @@
 /** What a node's memory takes beside its pool follows from the pool. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { logMemoryBytesBound } from '../../src/node/world/config.js';
-import { heapBytesLacking, openTablesMax, writeBufferBytes } from '../../src/node/world/memory-bounds.js';
+import { logMemoryBytesBound } from '../../src/node/config/config.js';
+import { heapBytesLacking, openTablesMax, writeBufferBytes } from '../../src/node/config/memory-limits.js';
 import { run } from '../cluster/processes.js';
 
 const MIB = 1024 * 1024;

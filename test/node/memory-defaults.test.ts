@@ -1,18 +1,18 @@
 /** The defaults of memory budgets follow the memory of the container or machine. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { memoryPercent, v8Flags } from '../../src/cli/children.js';
-import { loadConfig } from '../../src/config.js';
-import { memoryLimits } from '../../src/memory-limit.js';
-import { dirtyBytesBound, MIB, nodeConfigSchema } from '../../src/node/world/config.js';
+import { memoryPercent, v8Flags } from '../../src/cli/start/child-processes.js';
+import { dirtyBytesBound, MIB, nodeConfigSchema } from '../../src/node/config/config.js';
+import { memoryDefaults, queueBytesMax } from '../../src/node/config/memory-defaults.js';
 import {
   heapBytesLacking,
   openTablesMax,
   transportLimits,
   writeBufferBytes,
-} from '../../src/node/world/memory-bounds.js';
-import { memoryDefaults, queueBytesMax } from '../../src/node/world/memory-defaults.js';
-import { defaultLimits } from '../../src/rpc/limits.js';
+} from '../../src/node/config/memory-limits.js';
+import { defaultLimits } from '../../src/rpc/transport/limits.js';
+import { loadConfig } from '../../src/runtime/config.js';
+import { memoryLimits } from '../../src/runtime/memory-limit.js';
 
 const LARGEST = nodeConfigSchema.parse({});
 /** Settings whose value does not add to a node's memory: disk space, a rate, or the size of the largest single request. */

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { HeartbeatContent } from '../../src/node/peers/heartbeat-content.js';
 import { NodeHeartbeat } from '../../src/node/peers/node-heartbeat.js';
 import type { Replicas } from '../../src/node/replicas/replicas.js';
-import { AMPLE } from '../../src/storage/disk-gauge.js';
+import { AMPLE } from '../../src/storage/disk-space.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 
 class Stand {

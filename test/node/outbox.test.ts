@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Outbox } from '../../src/node/peers/outbox.js';
 import type { Message } from '../../src/raft/message.js';
-import { createCodec } from '../../src/rpc/codec.js';
+import { createCodec } from '../../src/rpc/codec/raft-codec.js';
 import { decodeEntries, encodeEntries } from '../../src/storage/binlog/record.js';
 
 const codec = createCodec({ encodeEntries, decodeEntries });

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Topology } from '../../src/cluster/topology.js';
 import { Readiness, type ReadinessHost } from '../../src/node/replicas/readiness.js';
-import { Leaders } from '../../src/node/routing/leaders.js';
-import { TopologyView } from '../../src/node/world/topology.js';
+import { Leaders } from '../../src/node/routing/leader-cache.js';
+import { TopologyView } from '../../src/node/topology/topology-view.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 
 const NO_LEADER_MS = 5000;

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Topology } from '../../src/cluster/topology.js';
 import { Readiness, type ReadinessHost } from '../../src/node/replicas/readiness.js';
-import { TopologyView } from '../../src/node/world/topology.js';
+import { TopologyView } from '../../src/node/topology/topology-view.js';
 
 const ports = { respPort: 1, clusterPort: 2, httpPort: 3 };
 const nodes = [1, 2, 3].map((nodeId) => ({

@@ -1,5 +1,5 @@
 /** What a binlog tells of a replica that was here before the restart and never got anything. */
-import { encodeDescriptor, type ReplicaDescriptor } from '../../src/slot/model/descriptor.js';
+import { encodeDescriptor, type ReplicaDescriptor } from '../../src/slot/model/replica-descriptor.js';
 import type { RecoveredReplica } from '../../src/storage/binlog/binlog.js';
 
 export function recoveredReplica(

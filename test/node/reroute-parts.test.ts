@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TableInfo } from '../../src/cluster/topology.js';
-import { gate, type Request } from '../../src/commands/table.js';
+import { gate, type Request } from '../../src/commands/core/command-table.js';
 import { planAgain } from '../../src/node/routing/reroute.js';
 import type { RoutedCommand } from '../../src/node/routing/route.js';
 import type { Router } from '../../src/node/routing/router.js';

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TableInfo } from '../../src/cluster/topology.js';
-import type { Args, CommandRow } from '../../src/commands/command.js';
-import { gate, isWrite, type Request } from '../../src/commands/table.js';
+import type { Args, CommandRow } from '../../src/commands/core/command-spec.js';
+import { gate, isWrite, type Request } from '../../src/commands/core/command-table.js';
 import type { CommandSender, RouteOutcome } from '../../src/node/routing/route.js';
-import { slotOfKey } from '../../src/slot/model/layout.js';
+import { slotOfKey } from '../../src/slot/model/table-layout.js';
 import { Fleet } from './fleet.js';
 import { table } from './session-world.js';
 

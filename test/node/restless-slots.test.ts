@@ -1,8 +1,8 @@
 /** Which replicas a loop gets to look at. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RestlessSlots } from '../../src/node/replicas/restless-slots.js';
-import type { NodeSlot } from '../../src/node/world/node-slot.js';
+import type { NodeSlot } from '../../src/node/node-slot.js';
+import { RestlessSlots } from '../../src/node/replicas/active-replicas.js';
 
 test('a loop gets those that are awake or were kept, never one that is gone, and all now and then', () => {
   const [awake, kept, asleep, gone] = [1, 2, 3, 4].map((replicaId) => ({ replicaId }) as NodeSlot);

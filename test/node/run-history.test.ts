@@ -6,12 +6,12 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import type { Boot } from '../../src/cluster/topology.js';
-import { silentLog } from '../../src/env.js';
-import { BOOT_FILE, raiseBoot } from '../../src/node/world/data-folder.js';
-import { readJson } from '../../src/node/world/json-files.js';
-import { RollbackGuard } from '../../src/node/world/rollback-guard.js';
-import { bootFileIdIn, RunHistory } from '../../src/node/world/run-history.js';
-import { seededRandom } from '../../src/random.js';
+import { BOOT_FILE, raiseBoot } from '../../src/node/identity/data-directory.js';
+import { readJson } from '../../src/node/identity/json-files.js';
+import { RollbackGuard } from '../../src/node/identity/rollback-guard.js';
+import { bootFileIdIn, RunHistory } from '../../src/node/identity/run-history.js';
+import { silentLog } from '../../src/runtime/env.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
 import { Network } from '../raft/network.js';
 

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { possibleCuts, SampledUses } from '../../src/node/measures/sampled-uses.js';
-import { bestCut } from '../../src/pm/slots/best-cut.js';
+import { possibleCuts, SampledUses } from '../../src/node/stats/load-split-sampler.js';
+import { bestCut } from '../../src/pm/slots/load-split-key.js';
 import { ALL_HASH_SLOTS, ALL_NAMES } from '../../src/slot/model/position.js';
 import { runs } from '../runs.js';
 

@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { findRow, gate, type Request } from '../../src/commands/table.js';
+import { findRow, gate, type Request } from '../../src/commands/core/command-table.js';
 import type { RouteOutcome } from '../../src/node/routing/route.js';
-import { firstCursorIn, scanReply } from '../../src/node/routing/scan-road.js';
-import { merge, type Plan, planOf } from '../../src/node/routing/scatter.js';
-import { seededRandom } from '../../src/random.js';
+import { firstCursorIn, scanReply } from '../../src/node/routing/scan-routing.js';
+import { merge, type Plan, planOf } from '../../src/node/routing/scatter-gather.js';
 import { array, bulk, error, integer, NULL, OK, type Reply } from '../../src/resp/reply.js';
-import { hash14, hashRangeOfSlot, slotOfHash } from '../../src/slot/model/hash.js';
-import type { Slots } from '../../src/slot/model/layout.js';
+import { seededRandom } from '../../src/runtime/random.js';
+import { hash14, hashRangeOfSlot, slotOfHash } from '../../src/slot/model/hash-slot.js';
+import type { Slots } from '../../src/slot/model/table-layout.js';
 
 const SLOTS = 16;
 const DICE = seededRandom(1);

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { FIRST_LEVEL } from '../../src/cluster/features.js';
-import { hash14 } from '../../src/slot/model/hash.js';
+import { hash14 } from '../../src/slot/model/hash-slot.js';
 import { type Client, SessionWorld, slotOf, table } from './session-world.js';
 
 test('pipelined commands on one slot and on many are answered in order', async () => {

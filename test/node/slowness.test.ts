@@ -1,10 +1,10 @@
 /** A node that gets little of the processor says so, and is waited for. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { slownessBy } from '../../src/node/cpu-contention.js';
 import { HeartbeatContent } from '../../src/node/peers/heartbeat-content.js';
 import type { Replicas } from '../../src/node/replicas/replicas.js';
-import { slownessBy } from '../../src/node/slowness.js';
-import { decodeHeartbeat } from '../../src/rpc/heartbeat-codec.js';
+import { decodeHeartbeat } from '../../src/rpc/codec/heartbeat-codec.js';
 
 test('work takes as many times longer as others have the processor, and never less than itself', () => {
   let [busyMs, cpuMs] = [0, 0];

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Snapshots } from '../../src/node/replicas/snapshots.js';
-import { Checkpointer } from '../../src/slot/checkpoint/checkpoint.js';
-import { PartedEngine } from '../../src/slot/engine/parted-engine.js';
+import { Checkpointer } from '../../src/slot/checkpoint/checkpointer.js';
+import { PartedEngine } from '../../src/slot/engine/range-mapped-engine.js';
+import { LogTail } from '../../src/slot/log-compaction.js';
 import type { Slot } from '../../src/slot/slot.js';
 import { decodeSnapshotMessage, encodeSnapshotAck, type SnapshotAck } from '../../src/slot/snapshot/codec.js';
-import { LogTail } from '../../src/slot/snapshot/log-tail.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 import { SNAPSHOT } from '../slot/group.js';

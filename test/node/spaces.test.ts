@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DiskPressure } from '../../src/node/replicas/disk-pressure.js';
 import type { Entry, Message } from '../../src/raft/message.js';
-import { AMPLE, LOW, RESERVED, type Space, STARVED } from '../../src/storage/disk-gauge.js';
+import { AMPLE, LOW, RESERVED, type Space, STARVED } from '../../src/storage/disk-space.js';
 
 const CONFIGURATION = {
   voters: [1, 2, 3],

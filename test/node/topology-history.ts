@@ -1,8 +1,8 @@
 /** Topologies that follow each other as PM makes them: copies move, slots are split and merged, tables come and go. */
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { GroupInfo, TableInfo, Topology } from '../../src/cluster/topology.js';
-import { type Random, seededRandom } from '../../src/random.js';
-import { hashRangeOf, slotAfter, withNewSlot, withoutSource } from '../../src/slot/model/layout.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
+import { hashRangeOf, slotAfter, withNewSlot, withoutSource } from '../../src/slot/model/table-layout.js';
 
 export const NODES = 5;
 export type Happening = 'move' | 'recover' | 'split' | 'merge' | 'create' | 'drop';

@@ -1,21 +1,21 @@
 /** One unit over several slots, and a home that is not led from here any more. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { declaredLocks } from '../../src/node/routing/dist-txn.js';
 import type { RouteOutcome } from '../../src/node/routing/route.js';
 import type { SessionQueue } from '../../src/node/routing/session-queue.js';
-import { declaredLocks } from '../../src/node/routing/unit.js';
-import { Finisher } from '../../src/node/units/finisher.js';
-import { OrphanLocks } from '../../src/node/units/orphan-locks.js';
-import { ReadRun } from '../../src/node/units/read-run.js';
-import { type QueuedUnit, UnitQueue } from '../../src/node/units/unit-queue.js';
-import { UnitRun } from '../../src/node/units/unit-run.js';
-import { TopologyView } from '../../src/node/world/topology.js';
+import { TopologyView } from '../../src/node/topology/topology-view.js';
+import { Finisher } from '../../src/node/txn/commit-resolver.js';
+import { UnitRun } from '../../src/node/txn/coordinator.js';
+import { type QueuedUnit, UnitQueue } from '../../src/node/txn/dist-txn-queue.js';
+import { ReadRun } from '../../src/node/txn/optimistic-read.js';
+import { OrphanLocks } from '../../src/node/txn/orphan-locks.js';
 import { array, bulk, NULL, OK } from '../../src/resp/reply.js';
-import { stateMachine } from '../../src/scripting/machine.js';
-import type { Group, StepGroup } from '../../src/slot/model/group.js';
-import { groupOfKey } from '../../src/slot/model/layout.js';
+import { stateMachine } from '../../src/scripting/state-machine.js';
+import { keysIn, keysOfStep } from '../../src/slot/model/internal-commands.js';
 import type { LockMode } from '../../src/slot/model/lock-table.js';
-import { keysIn, keysOfStep } from '../../src/slot/model/steps.js';
+import type { Group, StepGroup } from '../../src/slot/model/request-body.js';
+import { groupOfKey } from '../../src/slot/model/table-layout.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 import { table } from './session-world.js';
 

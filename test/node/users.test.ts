@@ -1,7 +1,7 @@
 /** Users (ACL) on the road of a request: let in, kept from what is not theirs, in MULTI and scripts, too, and sent away when they are gone. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { hashPassword } from '../../src/password.js';
+import { hashPassword } from '../../src/util/password.js';
 import { SessionWorld, table } from './session-world.js';
 
 const NO_KEY = '-NOPERM No permissions to access a key';

@@ -1,13 +1,13 @@
 /** Which replicas the consistency check condemns, and how its messages are encoded. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FormatError } from '../../src/bytes.js';
 import {
   type CheckMessage,
   decodeCheckMessage,
   encodeCheckMessage,
 } from '../../src/node/consistency/messages.js';
 import { type Finding, judge, type Verdict } from '../../src/node/consistency/verdict.js';
+import { FormatError } from '../../src/util/bytes.js';
 
 /** One letter for each of the members 1, 2, ...: its digest, `?` for no answer, `!` for unreadable rows, or `-` if it is no voter. */
 function verdictOf(answers: string, earlier?: Finding): Verdict {

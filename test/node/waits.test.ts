@@ -1,8 +1,8 @@
 /** WAIT: which leaders are asked, what the least of their answers is, and when there is nothing more to wait for. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { countAcks } from '../../src/node/routing/waits.js';
-import type { AckQuestion } from '../../src/slot/requests/acks.js';
+import { countAcks } from '../../src/node/routing/wait-command.js';
+import type { AckQuestion } from '../../src/slot/requests/wait-acks.js';
 import { Fleet, GROUP, SELF } from './fleet.js';
 
 const AT = { index: 9, term: 5 };

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { FormatError } from '../../src/bytes.js';
 import { decodePayload, encodePayload, isAtomic, type Payload } from '../../src/node/routing/payload.js';
 import {
   decodeReplyMessage,
@@ -14,6 +13,7 @@ import {
   type WireRequest,
 } from '../../src/node/routing/wire.js';
 import { type ErrorKind, error, OK } from '../../src/resp/reply.js';
+import { FormatError } from '../../src/util/bytes.js';
 
 const PLAIN = { noNullPrototype: true } as const;
 const id = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });

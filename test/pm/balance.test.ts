@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { balanceLeaders, type GroupLeadership, placeLeaders } from '../../src/pm/balance.js';
+import { balanceLeaders, type GroupLeadership, placeLeaders } from '../../src/pm/leader-balance-plan.js';
 
 function leadersAfter(
   groups: readonly GroupLeadership[],

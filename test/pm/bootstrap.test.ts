@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { managerTable } from '../../src/cluster/manager-table.js';
-import { foundingState } from '../../src/pm/home/founding.js';
+import { foundingState } from '../../src/pm/initial-metadata.js';
 import { address, registrationKey, World, type WorldPm } from './world.js';
 
 const reasons = ({ manager }: WorldPm): readonly string[] =>

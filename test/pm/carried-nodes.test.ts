@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { desiredNodeIds } from '../../src/cluster/group-members.js';
 import { MANAGER_TABLE, managerTable } from '../../src/cluster/manager-table.js';
-import { foundingState } from '../../src/pm/home/founding.js';
+import { foundingState } from '../../src/pm/initial-metadata.js';
 import { groupsOf } from '../../src/pm/model.js';
 import { address, registrationKey, World, type WorldNode, type WorldPm } from './world.js';
 

@@ -12,13 +12,13 @@ import type {
   Topology,
   TransferOrder,
 } from '../../src/cluster/topology.js';
-import type { Timer } from '../../src/env.js';
 import { type PmConfig, pmConfigSchema } from '../../src/pm/config.js';
 import { type Pm, startPmServer } from '../../src/pm/server.js';
 import type { MetadataStore } from '../../src/pm/store.js';
-import { AdminClient } from '../../src/rpc/admin-client.js';
-import { loadSecurity } from '../../src/rpc/credentials.js';
-import { GrpcPlacementClient } from '../../src/rpc/placement-client.js';
+import { AdminClient } from '../../src/rpc/admin/admin-client.js';
+import { GrpcPlacementClient } from '../../src/rpc/placement/placement-client.js';
+import { loadSecurity } from '../../src/rpc/security/credentials.js';
+import type { Timer } from '../../src/runtime/env.js';
 import { SimMetadata } from '../sim/sim-metadata-store.js';
 import { realEnv } from './real.js';
 import { address, registrationKey } from './world.js';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { desiredNodeIds } from '../../src/cluster/group-members.js';
 import type { TableInfo } from '../../src/cluster/topology.js';
-import { copiesFor } from '../../src/pm/copies/count.js';
+import { copiesFor } from '../../src/pm/replicas/replica-count.js';
 import { World, type WorldNode, type WorldPm } from './world.js';
 
 class Cluster {

@@ -7,11 +7,17 @@ import { test } from 'node:test';
 import { FEATURE_LEVEL, MANAGER_LEVEL } from '../../src/cluster/features.js';
 import { isManagerTable, userTables } from '../../src/cluster/manager-table.js';
 import type { Topology } from '../../src/cluster/topology.js';
-import { differences } from '../../src/pm/home/command.js';
-import { foundingState } from '../../src/pm/home/founding.js';
-import { moveToNodes, moveToPm, type Nodes, type OldHome, type Outcome } from '../../src/pm/home/move.js';
-import { writeMetadata } from '../../src/pm/home/recover.js';
+import { foundingState } from '../../src/pm/initial-metadata.js';
+import { differences } from '../../src/pm/migration/command.js';
+import {
+  moveToNodes,
+  moveToPm,
+  type Nodes,
+  type OldHome,
+  type Outcome,
+} from '../../src/pm/migration/steps.js';
 import { decodeState, emptyState, METADATA_PREFIX, type State } from '../../src/pm/model.js';
+import { writeMetadata } from '../../src/pm/recover-metadata.js';
 import { SimMetadata } from '../sim/sim-metadata-store.js';
 import { World, type WorldNode, type WorldPm } from './world.js';
 

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { type LoadedLeadership, loadExchange } from '../../src/pm/load-exchange.js';
-import { LastingLoads, SlotLoads } from '../../src/pm/nodes/loads.js';
+import { type LoadedLeadership, loadExchange } from '../../src/pm/leader-swap.js';
+import { LastingLoads, SlotLoads } from '../../src/pm/nodes/slot-loads.js';
 
 const NODES = [1, 2, 3, 4];
 

@@ -6,10 +6,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { GroupMember, ReplicaReport } from '../../src/cluster/topology.js';
-import type { CopiesView } from '../../src/pm/copies/quorum.js';
-import { recoveryOf } from '../../src/pm/copies/recovery.js';
 import { PmError } from '../../src/pm/errors.js';
 import { firstCluster, type State } from '../../src/pm/model.js';
+import type { CopiesView } from '../../src/pm/replicas/quorum.js';
+import { recoveryOf } from '../../src/pm/replicas/unsafe-recovery.js';
 
 const GROUP = 7;
 

@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_LEVEL, FIRST_LEVEL } from '../../src/cluster/features.js';
-import { pause } from '../../src/env.js';
 import { PmError } from '../../src/pm/errors.js';
+import { pause } from '../../src/runtime/env.js';
 import { address, registrationKey, World, type WorldNode, type WorldPm } from './world.js';
 
 const WISH = { name: 'users', slots: 8, replicas: 3, mode: 'quorum' as const };

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Topology } from '../../src/cluster/topology.js';
-import { MissingNodes } from '../../src/pm/nodes/missing.js';
-import { loadSecurity } from '../../src/rpc/credentials.js';
-import { GrpcTransport } from '../../src/rpc/grpc-transport.js';
-import { startPeerServer } from '../../src/rpc/peer-service.js';
-import { GrpcPlacementClient } from '../../src/rpc/placement-client.js';
-import { tellPmAddress } from '../../src/rpc/topology-service.js';
+import { MissingNodes } from '../../src/pm/nodes/missing-nodes.js';
+import { GrpcPlacementClient } from '../../src/rpc/placement/placement-client.js';
+import { loadSecurity } from '../../src/rpc/security/credentials.js';
+import { startPeerServer } from '../../src/rpc/services/peer-server.js';
+import { tellPmAddress } from '../../src/rpc/services/topology-service.js';
+import { GrpcTransport } from '../../src/rpc/transport/grpc-transport.js';
 import { SimMetadata } from '../sim/sim-metadata-store.js';
 import { startTestPm } from './cluster.js';
 import { eventually, realEnv } from './real.js';

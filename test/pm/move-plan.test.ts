@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { type Move, type MoveGroup, type MoveNode, planMoves } from '../../src/pm/moves/plan.js';
+import { type Move, type MoveGroup, type MoveNode, planMoves } from '../../src/pm/operations/move-plan.js';
 
 function node(nodeId: number, role: MoveNode['role'] = 'takes', place: Partial<MoveNode> = {}): MoveNode {
   return { nodeId, role, host: `host-${nodeId}`, zone: '', ...place };

@@ -1,7 +1,7 @@
 /** `drain 2` must never empty node-1: names follow no numbers, and operators take them for the same. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Meant, type Named, nodeNamed } from '../../src/pm/nodes/names.js';
+import { type Meant, type Named, nodeNamed } from '../../src/pm/nodes/node-lookup.js';
 
 /** As they registered: the second machine was faster. */
 const NODES: readonly Named[] = [

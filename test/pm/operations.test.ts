@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { desiredMembers, desiredNodeIds, hasMember } from '../../src/cluster/group-members.js';
 import type { GroupInfo, GroupMember } from '../../src/cluster/topology.js';
 import { PmError } from '../../src/pm/errors.js';
-import type { Operation } from '../../src/pm/moves/operation.js';
+import type { Operation } from '../../src/pm/operations/operation.js';
 import { World, type WorldNode, type WorldPm } from './world.js';
 
 const NAMES = ['a', 'b', 'c', 'd', 'e'];

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { type PlacementNode, placesOf, planPlacement } from '../../src/pm/plan.js';
+import { type PlacementNode, placesOf, planPlacement } from '../../src/pm/replica-placement.js';
 
 const slots = fc.integer({ min: 1, max: 200 });
 const replicas = fc.constantFrom(1, 3, 5, 7);

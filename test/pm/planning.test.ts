@@ -1,10 +1,10 @@
 /** What becomes of PM's own changes that fail: trouble is logged and passes, a broken invariant ends its planner. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { invariant } from '../../src/assert.js';
 import { PmError } from '../../src/pm/errors.js';
 import { emptyState, type State } from '../../src/pm/model.js';
-import { type Planner, Planning } from '../../src/pm/planning.js';
+import { type Planner, Planning } from '../../src/pm/planner-loop.js';
+import { invariant } from '../../src/util/assert.js';
 import { VirtualClock } from './virtual-env.js';
 
 class Loop {

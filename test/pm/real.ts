@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Env, silentLog } from '../../src/env.js';
-import { systemEnv } from '../../src/system-env.js';
+import { type Env, silentLog } from '../../src/runtime/env.js';
+import { systemEnv } from '../../src/runtime/system-env.js';
 
 export const realEnv: Env = systemEnv(silentLog);
 

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { desiredNodeIds } from '../../src/cluster/group-members.js';
 import type { Topology } from '../../src/cluster/topology.js';
-import { newestOf, recovered } from '../../src/pm/home/founding.js';
+import { newestOf, recovered } from '../../src/pm/initial-metadata.js';
 import { applyChange, decodeState, groupsOf, stateWrites } from '../../src/pm/model.js';
 import { registered } from '../../src/pm/nodes/registration.js';
 import { address, registrationKey, World } from './world.js';

@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { planResize, type ResizeNode } from '../../src/pm/copies/resize.js';
-import { planPlacement } from '../../src/pm/plan.js';
+import { planPlacement } from '../../src/pm/replica-placement.js';
+import { planResize, type ResizeNode } from '../../src/pm/replicas/resize.js';
 
 function nodesOf(count: number, more: Partial<ResizeNode> = {}): readonly ResizeNode[] {
   return Array.from({ length: count }, (_, at) => ({

@@ -6,9 +6,9 @@ import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { desiredMembers } from '../../src/cluster/group-members.js';
 import type { ReplicaReport, TableInfo } from '../../src/cluster/topology.js';
 import { PmError } from '../../src/pm/errors.js';
-import type { GrowthLimits } from '../../src/pm/slots/growth.js';
-import { intervalOf, intervalOfGroup, isByRange } from '../../src/slot/model/layout.js';
+import type { GrowthLimits } from '../../src/pm/slots/auto-split.js';
 import { type Interval, joined, textOf } from '../../src/slot/model/position.js';
+import { intervalOf, intervalOfGroup, isByRange } from '../../src/slot/model/table-layout.js';
 import { World, type WorldNode, type WorldPm } from './world.js';
 
 const HASH_SLOTS = 16_384;

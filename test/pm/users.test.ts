@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_LEVEL, FIRST_LEVEL } from '../../src/cluster/features.js';
 import type { UserInfo } from '../../src/cluster/topology.js';
-import { recovered } from '../../src/pm/home/founding.js';
+import { recovered } from '../../src/pm/initial-metadata.js';
 import { address, registrationKey, World } from './world.js';
 
 const user = (name: string, rules: string, tables?: readonly string[]): UserInfo => ({

@@ -2,8 +2,8 @@
  * An Env whose time passes only when a test says so. Promises settle between timers.
  */
 import { setImmediate as turn } from 'node:timers/promises';
-import { type Env, silentLog } from '../../src/env.js';
-import { seededRandom } from '../../src/random.js';
+import { type Env, silentLog } from '../../src/runtime/env.js';
+import { seededRandom } from '../../src/runtime/random.js';
 
 interface Due {
   readonly atMs: number;

@@ -12,10 +12,10 @@ import type {
   Topology,
   TransferOrder,
 } from '../../src/cluster/topology.js';
-import { Leadership } from '../../src/pm/leader.js';
+import { Leadership } from '../../src/pm/leadership.js';
 import { Manager, type ManagerOptions } from '../../src/pm/manager.js';
 import type { NodeSession } from '../../src/pm/nodes/registry.js';
-import type { GrowthLimits } from '../../src/pm/slots/growth.js';
+import type { GrowthLimits } from '../../src/pm/slots/auto-split.js';
 import { SimMetadata, type SimMetadataStore } from '../sim/sim-metadata-store.js';
 import { VirtualClock } from './virtual-env.js';
 

@@ -2,7 +2,7 @@
 import type { Entry, Message } from '../../src/raft/message.js';
 import { Raft } from '../../src/raft/raft.js';
 import type { RaftOptions } from '../../src/raft/ready.js';
-import { seededRandom } from '../../src/random.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { plain, testSettings } from './network.js';
 
 export const noChange = { add: [], addLearners: [], remove: [], transition: 'auto' } as const;

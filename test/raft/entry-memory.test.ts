@@ -1,7 +1,7 @@
 /** What the tail of a log keeps alive: its entries' bytes, and not what they came in. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { EntryMemory } from '../../src/raft/entry-memory.js';
+import { EntryMemory } from '../../src/raft/entry-allocator.js';
 
 function bytesHeld(buffers: readonly Buffer[]): number {
   const held = new Set(buffers.map(({ buffer }) => buffer));

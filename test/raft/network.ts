@@ -16,7 +16,7 @@ import type {
 } from '../../src/raft/message.js';
 import { Raft } from '../../src/raft/raft.js';
 import type { RaftSettings, ReadState, Ready } from '../../src/raft/ready.js';
-import { seededRandom } from '../../src/random.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { Oracle } from './oracle.js';
 
 export const testSettings: RaftSettings = {

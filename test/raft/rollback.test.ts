@@ -1,7 +1,7 @@
 /** Members whose disks were rolled back: their votes can't lose committed entries, and a loss that happened anyway is reported. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../src/random.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { append, core, entry } from './core.js';
 import { Network, plain } from './network.js';
 

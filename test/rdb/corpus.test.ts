@@ -1,11 +1,14 @@
 /** Every type of value that a Redis or Valkey ever wrote, through a file and through RESTORE. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import {
+  type Argv as Command,
+  bytesOf as wordBytes,
+} from '../../src/import-export/client/command-encoding.js';
+import { ValueCommands } from '../../src/import-export/import/value-commands.js';
+import { sealPayload } from '../../src/rdb/dump-payload.js';
 import { type RdbItem, RdbReader } from '../../src/rdb/file-reader.js';
 import { databaseItem, keyItem, sealedFile } from '../../src/rdb/file-writer.js';
-import { sealPayload } from '../../src/rdb/payload.js';
-import { type Argv as Command, bytesOf as wordBytes } from '../../src/transfer/commands.js';
-import { ValueCommands } from '../../src/transfer/value-commands.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { execute, run, show, words } from '../commands/harness.js';
 import { ARRAY_VALUE, CORPUS, EMPTY, MODULE_VALUE, ODD, type Sample, TEMPLATE } from './corpus.js';

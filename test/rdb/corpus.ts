@@ -2,8 +2,9 @@
  * A value of every type that Redis up to 8.10 and Valkey up to 9.1 write, byte by byte from what is known of the formats, and the commands that make
  * the same value. No code of src writes any of it but lengths and plain strings: an error there can't hide here.
  */
-import { ByteWriter } from '../../src/bytes.js';
+
 import { writeLength, writeString } from '../../src/rdb/strings.js';
+import { ByteWriter } from '../../src/util/bytes.js';
 import { oldValue } from './old-layouts.js';
 
 export interface Sample {

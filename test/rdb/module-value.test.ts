@@ -1,18 +1,18 @@
 /** Values of Redis' modules: read from any split of their bytes, kept as keys, written as they came; damage and strangers are refused. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { integerElement, stringElement } from '../../src/rdb/element-reader.js';
+import { bytesOf } from '../../src/import-export/client/command-encoding.js';
+import { FileCheck } from '../../src/import-export/import/file-check.js';
+import { ValueCommands } from '../../src/import-export/import/value-commands.js';
+import { openPayload, sealPayload } from '../../src/rdb/dump-payload.js';
 import { type RdbItem, RdbReader } from '../../src/rdb/file-reader.js';
 import { fileHead, keyItem, sealedFile } from '../../src/rdb/file-writer.js';
 import { Input } from '../../src/rdb/input.js';
-import { openPayload, sealPayload } from '../../src/rdb/payload.js';
+import { integerElement, stringElement } from '../../src/rdb/module-element-reader.js';
 import { readValue } from '../../src/rdb/read-value.js';
 import type { ModuleElement } from '../../src/rdb/value.js';
 import { writeValue } from '../../src/rdb/write-value.js';
 import type { Reply } from '../../src/resp/reply.js';
-import { bytesOf } from '../../src/transfer/commands.js';
-import { FileCheck } from '../../src/transfer/file-check.js';
-import { ValueCommands } from '../../src/transfer/value-commands.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { execute, run, show, words } from '../commands/harness.js';
 import { WholeSlot } from '../conformance/whole-slot.js';

@@ -1,8 +1,9 @@
 /**
  * Values as Redis 2.2 to 6.2 wrote them, which no Redis of today writes: for those who read them.
  */
-import { ByteWriter } from '../../src/bytes.js';
+
 import { writeLength, writeString } from '../../src/rdb/strings.js';
+import { ByteWriter } from '../../src/util/bytes.js';
 
 export type Elements = readonly Buffer[];
 

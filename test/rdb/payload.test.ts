@@ -1,10 +1,10 @@
 /** What can be known of payloads without a Redis at hand: words of its manual, versions, and values that claim to be huge. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ByteWriter } from '../../src/bytes.js';
 import { Crc64 } from '../../src/rdb/crc64.js';
-import { openPayload, sealPayload } from '../../src/rdb/payload.js';
+import { openPayload, sealPayload } from '../../src/rdb/dump-payload.js';
 import { writeLength } from '../../src/rdb/strings.js';
+import { ByteWriter } from '../../src/util/bytes.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { execute, run, show, words } from '../commands/harness.js';
 

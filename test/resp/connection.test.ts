@@ -1,9 +1,9 @@
 /** One client's stream: order, holds, back-pressure, fairness, and the ways in which it ends. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../src/random.js';
 import { CLOSE, SILENCE } from '../../src/resp/handler.js';
 import { array, bulk, integer, map, NULL, OK, simple } from '../../src/resp/reply.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { bench, echo } from './fake-stream.js';
 
 const PING = '*1\r\n$4\r\nPING\r\n';

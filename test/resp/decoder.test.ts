@@ -2,8 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { FormatError } from '../../src/bytes.js';
-import { seededRandom } from '../../src/random.js';
 import { DEFAULT_DECODER_LIMITS, type DecoderLimits, ReplyDecoder } from '../../src/resp/decoder.js';
 import { type Dialect, encodeReply } from '../../src/resp/encoder.js';
 import {
@@ -19,6 +17,8 @@ import {
   simple,
 } from '../../src/resp/reply.js';
 import { ReplyWriter } from '../../src/resp/writer.js';
+import { seededRandom } from '../../src/runtime/random.js';
+import { FormatError } from '../../src/util/bytes.js';
 import { allCuts, byteByByte, randomCut } from './feeding.js';
 
 function encoded(reply: Reply, dialect: Dialect): Buffer {

@@ -3,8 +3,8 @@
  * shows in the result.
  */
 
-import { type Random, seededRandom } from '../../src/random.js';
 import { ProtocolError, RequestParser } from '../../src/resp/parser.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
 
 export interface Outcome {
   readonly requests: readonly string[][];

@@ -1,7 +1,7 @@
 /** Requests whose replies may be large wait while much is held, in their order, and not for long. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HeldReplies } from '../../src/resp/held-replies.js';
+import { HeldReplies } from '../../src/resp/reply-throttle.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 
 test('while much is held they wait; each that has left lets one in', () => {

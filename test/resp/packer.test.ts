@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { FormatError } from '../../src/bytes.js';
 import { type Dialect, encodeReply, encodeSteps, replyBytes } from '../../src/resp/encoder.js';
 import { isPacked, PACKED_MIN } from '../../src/resp/packed.js';
 import { entriesOf, joined, listOf, PartsReader } from '../../src/resp/packer.js';
 import { bulk, integer, latin1, NULL, type Reply } from '../../src/resp/reply.js';
 import { ReplyWriter } from '../../src/resp/writer.js';
+import { FormatError } from '../../src/util/bytes.js';
 
 const DIALECTS: readonly Dialect[] = [2, 3, 'peer'];
 

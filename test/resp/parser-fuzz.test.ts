@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { seededRandom } from '../../src/random.js';
 import { RequestParser } from '../../src/resp/parser.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { byteByByte, multibulk, parseAll, randomCut } from './feeding.js';
 
 const argument = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes));

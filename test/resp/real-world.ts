@@ -1,7 +1,7 @@
 /** What the tests with real sockets share: an Env of the real clock, a client that collects bytes, free ports. */
 import net from 'node:net';
-import { silentLog } from '../../src/env.js';
-import { systemEnv } from '../../src/system-env.js';
+import { silentLog } from '../../src/runtime/env.js';
+import { systemEnv } from '../../src/runtime/system-env.js';
 
 export const realEnv = systemEnv(silentLog);
 

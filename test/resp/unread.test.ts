@@ -1,7 +1,7 @@
 /** How much clients may leave unread: one alone, and all together. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { UnreadAllowance, UnreadGrants } from '../../src/resp/unread.js';
+import { UnreadAllowance, UnreadGrants } from '../../src/resp/unread-allowance.js';
 
 const limits = { replyBytesSoft: 1_000, replyBytesMax: 10_000 };
 

@@ -5,12 +5,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Metadata, Server, ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
-import { loadSecurity } from '../../src/rpc/credentials.js';
-import { GrpcTransport } from '../../src/rpc/grpc-transport.js';
-import { writeHello } from '../../src/rpc/hello.js';
-import { defaultLimits } from '../../src/rpc/limits.js';
-import { loadProto, serviceDefinition } from '../../src/rpc/proto.js';
-import type { DialledLane } from '../../src/rpc/transport.js';
+import { loadProto, serviceDefinition } from '../../src/rpc/grpc/proto.js';
+import { loadSecurity } from '../../src/rpc/security/credentials.js';
+import { GrpcTransport } from '../../src/rpc/transport/grpc-transport.js';
+import { writeHello } from '../../src/rpc/transport/handshake.js';
+import { defaultLimits } from '../../src/rpc/transport/limits.js';
+import type { DialledLane } from '../../src/rpc/transport/transport.js';
 import { eventually, loopbackEnv } from './loopback.js';
 
 const limit = { timeout: 20_000 };

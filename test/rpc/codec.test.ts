@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { FormatError } from '../../src/bytes.js';
 import type { Entry, Message } from '../../src/raft/message.js';
-import { createCodec, type GroupMessage } from '../../src/rpc/codec.js';
-import { decodeEntries, encodeEntries } from '../../src/storage/binlog/entries.js';
+import { createCodec, type GroupMessage } from '../../src/rpc/codec/raft-codec.js';
+import { decodeEntries, encodeEntries } from '../../src/storage/binlog/entry-codec.js';
+import { FormatError } from '../../src/util/bytes.js';
 
 const codec = createCodec({ encodeEntries, decodeEntries });
 

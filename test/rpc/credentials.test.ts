@@ -6,15 +6,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Metadata, Server } from '@grpc/grpc-js';
-import { AdminClient } from '../../src/rpc/admin-client.js';
+import { AdminClient } from '../../src/rpc/admin/admin-client.js';
 import {
   hostPort,
   isLoopback,
   loadSecurity,
   requireSafeListen,
   type Security,
-} from '../../src/rpc/credentials.js';
-import { followSecretFiles } from '../../src/rpc/secret-files.js';
+} from '../../src/rpc/security/credentials.js';
+import { followSecretFiles } from '../../src/rpc/security/secret-files.js';
 import { realEnv } from '../pm/real.js';
 import { eventually, joinAll, loopbackEnv, startNode, textsOf, ups } from './loopback.js';
 

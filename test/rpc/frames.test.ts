@@ -2,9 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { FormatError } from '../../src/bytes.js';
-import { decodeFrameList, encodeFrameList, type PeerMethodName, peerMethods } from '../../src/rpc/frames.js';
-import { loadProto, serviceDefinition } from '../../src/rpc/proto.js';
+import { loadProto, serviceDefinition } from '../../src/rpc/grpc/proto.js';
+import {
+  decodeFrameList,
+  encodeFrameList,
+  type PeerMethodName,
+  peerMethods,
+} from '../../src/rpc/transport/frames.js';
+import { FormatError } from '../../src/util/bytes.js';
 
 const service = serviceDefinition(loadProto('talus/peer/v1/peer.proto'), 'talus.peer.v1.PeerService');
 const names = Object.keys(peerMethods) as PeerMethodName[];

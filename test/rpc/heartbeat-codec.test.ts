@@ -1,8 +1,8 @@
 /** A node's heartbeat, as it is said and as older versions say it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FormatError } from '../../src/bytes.js';
-import { decodeHeartbeat, encodeHeartbeat } from '../../src/rpc/heartbeat-codec.js';
+import { decodeHeartbeat, encodeHeartbeat } from '../../src/rpc/codec/heartbeat-codec.js';
+import { FormatError } from '../../src/util/bytes.js';
 
 test('what is said is heard', () => {
   const times = [

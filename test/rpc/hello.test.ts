@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client, type Metadata, type ServiceError, status } from '@grpc/grpc-js';
-import { loadSecurity } from '../../src/rpc/credentials.js';
-import { peerMethods } from '../../src/rpc/frames.js';
-import { PEER_PROTOCOL_VERSION, writeHello } from '../../src/rpc/hello.js';
+import { loadSecurity } from '../../src/rpc/security/credentials.js';
+import { peerMethods } from '../../src/rpc/transport/frames.js';
+import { PEER_PROTOCOL_VERSION, writeHello } from '../../src/rpc/transport/handshake.js';
 import { downs, eventually, SilentProxy, startNode, type TestNode, textsOf, ups } from './loopback.js';
 
 const limit = { timeout: 20_000 };

@@ -1,8 +1,8 @@
 /** The cache of host names, in virtual time, in front of a resolver that is slow, dead or healthy. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { pause } from '../../src/env.js';
-import { grpcTarget, HostNames } from '../../src/rpc/host-names.js';
+import { grpcTarget, HostNames } from '../../src/rpc/grpc/dns-cache.js';
+import { pause } from '../../src/runtime/env.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 
 function resolver() {

@@ -1,8 +1,8 @@
 /** A lane's queue: what shares a message, in which order, and what is refused. The stream is played by hand. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Frames } from '../../src/rpc/frames.js';
-import { LaneWriter } from '../../src/rpc/lane-writer.js';
+import type { Frames } from '../../src/rpc/transport/frames.js';
+import { LaneWriter } from '../../src/rpc/transport/stream-writer.js';
 
 function lane(messageBytesMax: number, unsentBytesMax: number, bulkBytesMax = unsentBytesMax) {
   const turn: (() => void)[] = [];

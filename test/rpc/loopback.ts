@@ -6,13 +6,13 @@
 import { createConnection, createServer, type Server, type Socket } from 'node:net';
 import { performance } from 'node:perf_hooks';
 import type { Boot } from '../../src/cluster/topology.js';
-import { type Env, silentLog } from '../../src/env.js';
-import { seededRandom } from '../../src/random.js';
-import { loadSecurity, type Security, type SecurityConfig } from '../../src/rpc/credentials.js';
-import { GrpcTransport } from '../../src/rpc/grpc-transport.js';
-import type { TransportLimits } from '../../src/rpc/limits.js';
-import { type PeerServer, startPeerServer } from '../../src/rpc/peer-service.js';
-import type { Lane, NodeId, PeerAddress } from '../../src/rpc/transport.js';
+import { loadSecurity, type Security, type SecurityConfig } from '../../src/rpc/security/credentials.js';
+import { type PeerServer, startPeerServer } from '../../src/rpc/services/peer-server.js';
+import { GrpcTransport } from '../../src/rpc/transport/grpc-transport.js';
+import type { TransportLimits } from '../../src/rpc/transport/limits.js';
+import type { Lane, NodeId, PeerAddress } from '../../src/rpc/transport/transport.js';
+import { type Env, silentLog } from '../../src/runtime/env.js';
+import { seededRandom } from '../../src/runtime/random.js';
 
 let seeds = 0;
 

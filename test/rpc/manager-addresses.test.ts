@@ -1,10 +1,10 @@
 /** A wildcard address is for listening: no process gives it out as the place to connect to. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { boardLines, clientLines } from '../../src/cli/machine.js';
-import { nodeConfigSchema } from '../../src/node/world/config.js';
-import type { AdminCluster } from '../../src/rpc/admin-wire.js';
-import { isWildcard, managerAddress, ownManagerAddress } from '../../src/rpc/manager-addresses.js';
+import { boardLines, clientLines } from '../../src/cli/setup/node-setup.js';
+import { nodeConfigSchema } from '../../src/node/config/config.js';
+import type { AdminCluster } from '../../src/rpc/admin/admin-wire.js';
+import { isWildcard, managerAddress, ownManagerAddress } from '../../src/rpc/placement/manager-addresses.js';
 
 const WILDCARDS = ['0.0.0.0', '::', '[::]', '::0', '0:0:0:0:0:0:0:0'];
 

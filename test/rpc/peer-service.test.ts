@@ -4,10 +4,10 @@ import { connect } from 'node:http2';
 import { test } from 'node:test';
 import { Client } from '@grpc/grpc-js';
 import { service as healthService } from 'grpc-health-check';
-import { loadSecurity } from '../../src/rpc/credentials.js';
-import { GrpcTransport } from '../../src/rpc/grpc-transport.js';
-import { defaultLimits } from '../../src/rpc/limits.js';
-import { type PeerServerOptions, startPeerServer } from '../../src/rpc/peer-service.js';
+import { loadSecurity } from '../../src/rpc/security/credentials.js';
+import { type PeerServerOptions, startPeerServer } from '../../src/rpc/services/peer-server.js';
+import { GrpcTransport } from '../../src/rpc/transport/grpc-transport.js';
+import { defaultLimits } from '../../src/rpc/transport/limits.js';
 import { loopbackEnv } from './loopback.js';
 
 const limit = { timeout: 20_000 };

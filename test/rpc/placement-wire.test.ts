@@ -5,17 +5,17 @@ import fc from 'fast-check';
 import type { Activity } from '../../src/cluster/activity.js';
 import type { Topology } from '../../src/cluster/topology.js';
 import { changeBetween, withChange } from '../../src/cluster/topology-change.js';
-import { bestCut } from '../../src/pm/slots/best-cut.js';
+import { bestCut } from '../../src/pm/slots/load-split-key.js';
 import {
   decodeReport,
   encodeReport,
   placementService,
   type SessionRequest,
   type SessionResponse,
-} from '../../src/rpc/placement-wire.js';
-import type { ReportNews } from '../../src/rpc/report-news.js';
-import { decodeTopologyChange, encodeTopologyChange } from '../../src/rpc/topology-change-wire.js';
-import { decodeTopology, encodeTopology } from '../../src/rpc/topology-wire.js';
+} from '../../src/rpc/placement/placement-wire.js';
+import type { ReportNews } from '../../src/rpc/placement/report-delta.js';
+import { decodeTopologyChange, encodeTopologyChange } from '../../src/rpc/placement/topology-change-wire.js';
+import { decodeTopology, encodeTopology } from '../../src/rpc/placement/topology-wire.js';
 import { ALL_NAMES } from '../../src/slot/model/position.js';
 
 const PLAIN = { noNullPrototype: true } as const;

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import type { NodeReport, ReplicaReport } from '../../src/cluster/topology.js';
-import { KnownReplicas, ReportedReplicas } from '../../src/rpc/report-news.js';
+import { KnownReplicas, ReportedReplicas } from '../../src/rpc/placement/report-delta.js';
 
 const few = fc.nat(2);
 const member = fc.record({ nodeId: few, incarnation: few });

@@ -7,10 +7,10 @@ import { connect } from 'node:net';
 import { test } from 'node:test';
 import type { TLSSocket } from 'node:tls';
 import { Registry } from 'prom-client';
-import { issueCertificate, makeAuthority } from '../../src/join/authority.js';
-import { MEMBER_NAME } from '../../src/rpc/credentials.js';
-import { startOpsHttp } from '../../src/rpc/ops-http.js';
-import type { ShownCertificate } from '../../src/rpc/tls-beside.js';
+import { issueCertificate, makeAuthority } from '../../src/join/certificate-authority.js';
+import { startOpsHttp } from '../../src/rpc/http/ops-http.js';
+import type { ShownCertificate } from '../../src/rpc/http/same-port-tls.js';
+import { MEMBER_NAME } from '../../src/rpc/security/credentials.js';
 
 const host = '127.0.0.1';
 

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../src/random.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { Cold, NOW_MS } from '../commands/cold.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { type Argv, execute, show, words } from '../commands/harness.js';

@@ -1,5 +1,5 @@
 /** Scripts about random values: what cjson, cmsgpack and string.format make of them, there and back. */
-import { type Random, seededRandom } from '../../src/random.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
 
 const WORDS = ['a', 'b c', '1', '', '\\0\\255', 'é', '\\n"', '/', 'x'.repeat(33)];
 const FLAGS = ['', '-', '+', ' ', '0', '#', '-0', '+#', ' 0'];

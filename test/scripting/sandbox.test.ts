@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { beforeEach, test } from 'node:test';
-import { InvariantError } from '../../src/assert.js';
-import { stateMachine } from '../../src/scripting/machine.js';
+import { stateMachine } from '../../src/scripting/state-machine.js';
 import { PageFault, type Txn } from '../../src/slot/model/txn.js';
+import { InvariantError } from '../../src/util/assert.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { execute, run, show } from '../commands/harness.js';
 

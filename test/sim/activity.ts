@@ -3,7 +3,7 @@
  *
  * Quiet stretches are a test of their own: whatever learns to sleep must wake up rightly.
  */
-import type { Random } from '../../src/random.js';
+import type { Random } from '../../src/runtime/random.js';
 
 export interface Burst {
   readonly fromUs: number;

@@ -3,8 +3,9 @@
  *
  * Nothing is judged by the replies: what an async table loses with a leader, and only then, is checks/cut-writes.ts' to say.
  */
-import type { Random } from '../../src/random.js';
+
 import type { Reply } from '../../src/resp/reply.js';
+import type { Random } from '../../src/runtime/random.js';
 import type { Fate } from './history.js';
 import type { Command } from './workload.js';
 

@@ -6,12 +6,12 @@
  * there in the end (decisions.ts).
  */
 import type { Topology } from '../../src/cluster/topology.js';
-import type { Log } from '../../src/env.js';
-import { foundIn } from '../../src/node/disk/founding.js';
+import { foundIn } from '../../src/node/disk/init-cluster.js';
 import { newId } from '../../src/pm/catalog.js';
-import { foundingState } from '../../src/pm/home/founding.js';
+import { foundingState } from '../../src/pm/initial-metadata.js';
 import { SlotStore } from '../../src/pm/stores/slot.js';
-import type { Random } from '../../src/random.js';
+import type { Log } from '../../src/runtime/env.js';
+import type { Random } from '../../src/runtime/random.js';
 import type { Files } from '../../src/storage/files.js';
 import { Decisions } from './decisions.js';
 import type { Scheduler } from './scheduler.js';

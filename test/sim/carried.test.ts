@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { userTables } from '../../src/cluster/manager-table.js';
-import { withNewManager } from '../../src/pm/home/founding.js';
-import { isRunning } from '../../src/pm/moves/operation.js';
+import { withNewManager } from '../../src/pm/initial-metadata.js';
+import { isRunning } from '../../src/pm/operations/operation.js';
 import { calmWorld, metadataGroup } from './calm-world.js';
 import { EPOCH_MS } from './sim-env.js';
 import { simulate } from './simulate.js';

@@ -1,9 +1,10 @@
 /**
  * Keys that nobody changes, counted all the time: KEYS and SCAN must give each of them once, and DBSIZE be exact where there are no other
- * keys, whatever becomes of the slots meanwhile. A SCAN of a table by range may give keys again (slot/state/cursors.ts).
+ * keys, whatever becomes of the slots meanwhile. A SCAN of a table by range may give keys again (slot/state/scan/cursors.ts).
  */
-import type { Random } from '../../src/random.js';
+
 import type { Reply } from '../../src/resp/reply.js';
+import type { Random } from '../../src/runtime/random.js';
 import type { Fate } from './history.js';
 import { type ClientSettings, type Next, SimClient } from './sim-clients.js';
 import { type Command, textOf } from './workload.js';

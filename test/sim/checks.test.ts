@@ -1,14 +1,14 @@
 /** The judges see what they are there to see. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { NodeSettings } from '../../src/node/config/settings.js';
 import type { Node } from '../../src/node/node.js';
-import type { NodeSlot } from '../../src/node/world/node-slot.js';
-import type { NodeSettings } from '../../src/node/world/settings.js';
+import type { NodeSlot } from '../../src/node/node-slot.js';
 import { RaftLog } from '../../src/raft/log.js';
-import { seededRandom } from '../../src/random.js';
-import { createCodec } from '../../src/rpc/codec.js';
-import { encodeDescriptor, memberOf } from '../../src/slot/model/descriptor.js';
-import { type CommandEntry, encodeEntry } from '../../src/slot/model/entry.js';
+import { createCodec } from '../../src/rpc/codec/raft-codec.js';
+import { seededRandom } from '../../src/runtime/random.js';
+import { type CommandEntry, encodeEntry } from '../../src/slot/model/log-entry.js';
+import { encodeDescriptor, memberOf } from '../../src/slot/model/replica-descriptor.js';
 import type { BinlogEntry, BinlogRecord } from '../../src/storage/binlog/binlog.js';
 import { decodeEntries, encodeEntries } from '../../src/storage/binlog/record.js';
 import { openBinlog } from '../../src/storage/binlog/recovery.js';

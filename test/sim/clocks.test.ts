@@ -1,7 +1,7 @@
 /** Expiry follows the clocks of a majority of the machines, in both directions, and a key that was seen expired never comes back. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../src/random.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { type ClockWorld, CORRECTION_MS, HOUR_MS, withClocks } from './clock-world.js';
 import { reshape } from './reshape-story.js';
 

@@ -4,7 +4,7 @@
  * A fault says when, what, on which machine and for how long; what is left to choose when it strikes (which link, which leader, what
  * a crash does to the disk) comes from its own dice. More faults fall into bursts of the clients than into quiet stretches.
  */
-import type { Random } from '../../src/random.js';
+import type { Random } from '../../src/runtime/random.js';
 import type { Burst } from './activity.js';
 
 /** In the order of their drawing: append only. */

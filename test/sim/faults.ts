@@ -4,8 +4,8 @@
  * A fault that needs what is not there (a leader to move, a machine that is up) tries again for a while, then is not counted. `heal` ends all of
  * them: from then on the world is kind. Each that strikes leaves a line of the run's story.
  */
-import type { NodeSlot } from '../../src/node/world/node-slot.js';
-import { type Random, seededRandom } from '../../src/random.js';
+import type { NodeSlot } from '../../src/node/node-slot.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
 import type { FaultKind, PlannedFault } from './fault-plan.js';
 import { MISROUTINGS, misroute } from './misrouting.js';
 import { changeSlots, operate } from './moves.js';

@@ -1,16 +1,16 @@
 /** Three simulated nodes that carry the placement manager, a firewall between them, and their health signals. */
 import type { Registry } from 'prom-client';
+import { nodeMetrics } from '../../src/node/admin/metrics.js';
+import { nodeConfigSchema, settingsOf } from '../../src/node/config/config.js';
 import type { Node } from '../../src/node/node.js';
-import { nodeMetrics } from '../../src/node/ops/metrics.js';
-import { nodeConfigSchema, settingsOf } from '../../src/node/world/config.js';
-import { History } from '../../src/pm/board/history.js';
-import { overviewOf } from '../../src/pm/board/overview.js';
+import { History } from '../../src/pm/dashboard/history.js';
+import { overviewOf } from '../../src/pm/dashboard/overview.js';
 import { LeaderSearch } from '../../src/pm/health/leader-search.js';
 import type { Manager } from '../../src/pm/manager.js';
 import { healthOf } from '../../src/pm/services/health.js';
 import { clusterView } from '../../src/pm/services/views.js';
 import type { Reply } from '../../src/resp/reply.js';
-import type { Lane } from '../../src/rpc/transport.js';
+import type { Lane } from '../../src/rpc/transport/transport.js';
 import { type Block, canConnect, type Metrics, NODE_IDS, type Signals } from '../cluster/network-faults.js';
 import { metadataGroup } from './calm-world.js';
 import { QUIET_WORLD } from './crash-script.js';

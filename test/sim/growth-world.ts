@@ -7,9 +7,9 @@
  */
 import assert from 'node:assert/strict';
 import type { TableInfo } from '../../src/cluster/topology.js';
-import type { WhyWhole } from '../../src/pm/slots/best-cut.js';
-import type { Random } from '../../src/random.js';
+import type { WhyWhole } from '../../src/pm/slots/load-split-key.js';
 import type { Reply } from '../../src/resp/reply.js';
+import type { Random } from '../../src/runtime/random.js';
 import { startCensus } from './census.js';
 import { QUIET_WORLD } from './crash-script.js';
 import type { Fate } from './history.js';

@@ -1,8 +1,8 @@
 /** Health signals in the simulator: during every network failure of the matrix, while a follower lags, and while a replica is moved. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { statusText } from '../../src/cli/status.js';
-import { nodeConfigSchema, settingsOf } from '../../src/node/world/config.js';
+import { statusText } from '../../src/cli/diagnostics/status.js';
+import { nodeConfigSchema, settingsOf } from '../../src/node/config/config.js';
 import { assertTruthful, NETWORK_FAULTS, NODE_IDS } from '../cluster/network-faults.js';
 import { FirewalledCluster } from './firewalled-cluster.js';
 

@@ -8,9 +8,9 @@ import { desiredMembers } from '../../src/cluster/group-members.js';
 import { userTables } from '../../src/cluster/manager-table.js';
 import type { TableInfo, Topology } from '../../src/cluster/topology.js';
 import type { Node } from '../../src/node/node.js';
-import { TopologyView } from '../../src/node/world/topology.js';
-import type { Random } from '../../src/random.js';
-import { slotAfter, slotOfGroup, withNewSlot, withoutSource } from '../../src/slot/model/layout.js';
+import { TopologyView } from '../../src/node/topology/topology-view.js';
+import type { Random } from '../../src/runtime/random.js';
+import { slotAfter, slotOfGroup, withNewSlot, withoutSource } from '../../src/slot/model/table-layout.js';
 import { pick } from './swarm.js';
 
 export const MISROUTINGS = ['stale', 'premature', 'invented'] as const;

@@ -27,7 +27,7 @@ const REPORTS_ACTIVITY = { bytes: 0, ops: 0, busy: 0.5, slots: 100, commandMs: 0
 const EXEMPT = [
   // At most DROPPED_TABLES_MAX (pm/model.ts).
   /\.droppedTableIds$|^TopologyView\.dropped$/,
-  // At most ENDED_MAX finished operations (pm/moves/operation.ts).
+  // At most ENDED_MAX finished operations (pm/operations/operation.ts).
   /\.operations$/,
   // A removed replica leaves a small tombstone for good, so that it is never created again without its votes.
   /^(BinlogIndex\.replicas|RetiredMembers\.byGroup)/,

@@ -5,9 +5,9 @@
  */
 
 import { changingGroups } from '../../src/cluster/changing-groups.js';
-import { isRunning } from '../../src/pm/moves/operation.js';
-import type { Random } from '../../src/random.js';
-import { isByRange, slotOf } from '../../src/slot/model/layout.js';
+import { isRunning } from '../../src/pm/operations/operation.js';
+import type { Random } from '../../src/runtime/random.js';
+import { isByRange, slotOf } from '../../src/slot/model/table-layout.js';
 import type { SimPlacement } from './sim-placement.js';
 import { pick } from './swarm.js';
 

@@ -4,8 +4,9 @@
  * The nasty ones are partial: two that can't see each other while all see a third; a bridge between two halves; a ring in which each
  * sees another majority. Raft is safe in all of them, and must be live again when they end.
  */
-import type { Random } from '../../src/random.js';
-import type { NodeId } from '../../src/rpc/transport.js';
+
+import type { NodeId } from '../../src/rpc/transport/transport.js';
+import type { Random } from '../../src/runtime/random.js';
 
 export type Link = readonly [from: NodeId, to: NodeId];
 

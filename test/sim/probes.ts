@@ -5,23 +5,23 @@
  * there is an error at the start, so that no path is lost in silence.
  */
 import { ConsistencyChecker } from '../../src/node/consistency/checker.js';
+import type { NodeSlot } from '../../src/node/node-slot.js';
 import { Forwarder } from '../../src/node/routing/forwarder.js';
-import type { NodeSlot } from '../../src/node/world/node-slot.js';
 import { Leader } from '../../src/raft/leader.js';
+import { Transfer } from '../../src/raft/leadership-transfer.js';
 import { Progress } from '../../src/raft/progress.js';
 import { Rest } from '../../src/raft/quiescence.js';
 import { Raft } from '../../src/raft/raft.js';
-import { ReadRounds } from '../../src/raft/read.js';
-import { Transfer } from '../../src/raft/transfer.js';
+import { ReadRounds } from '../../src/raft/read-index.js';
 import { Admission } from '../../src/slot/admission.js';
-import { EntryRun } from '../../src/slot/apply/apply.js';
+import { EntryRun } from '../../src/slot/apply/entry-execution.js';
 import { EarlyApply } from '../../src/slot/async/early-apply.js';
 import { Freezer } from '../../src/slot/checkpoint/freezer.js';
-import type { Group } from '../../src/slot/model/group.js';
+import type { Group } from '../../src/slot/model/request-body.js';
+import type { Taken } from '../../src/slot/requests/pending-request.js';
 import { Reads } from '../../src/slot/requests/reads.js';
 import type { SlotRequest } from '../../src/slot/requests/request.js';
-import { Requests } from '../../src/slot/requests/requests.js';
-import type { Taken } from '../../src/slot/requests/taken.js';
+import { Requests } from '../../src/slot/requests/request-tracker.js';
 import { Slot } from '../../src/slot/slot.js';
 import type { RarePath } from './coverage.js';
 

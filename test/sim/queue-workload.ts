@@ -4,8 +4,9 @@
  * Each word goes to one client at most; and one that was pushed is either given to somebody, or still there, or was on its way to a client
  * that never heard what became of its pop. In the end nobody may wait beside a word.
  */
-import type { Random } from '../../src/random.js';
+
 import type { Reply } from '../../src/resp/reply.js';
+import type { Random } from '../../src/runtime/random.js';
 import type { Fate } from './history.js';
 import type { Command } from './workload.js';
 

@@ -1,9 +1,9 @@
 /** Bugs that random worlds have found, told again without dice. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Env, silentLog } from '../../src/env.js';
-import { type Random, seededRandom } from '../../src/random.js';
-import { SlotClock } from '../../src/slot/model/stamp.js';
+import { type Env, silentLog } from '../../src/runtime/env.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
+import { SlotClock } from '../../src/slot/model/slot-clock.js';
 import type { BinlogOptions } from '../../src/storage/binlog/binlog.js';
 import { type OpenedBinlog, openBinlog } from '../../src/storage/binlog/recovery.js';
 import { SimFiles } from './sim-files.js';

@@ -1,8 +1,8 @@
 /** What holds for slots that are split and merged. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { desiredOf } from '../../src/node/world/members.js';
-import type { NodeSlot } from '../../src/node/world/node-slot.js';
+import type { NodeSlot } from '../../src/node/node-slot.js';
+import { desiredOf } from '../../src/node/topology/members.js';
 import type { MemberId } from '../../src/raft/message.js';
 import { askWorld } from './asked-world.js';
 import { startCensus } from './census.js';

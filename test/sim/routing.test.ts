@@ -1,7 +1,7 @@
 /** Splits and merges while nodes route wrongly, clients block, or leaders change at the worst moment. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { NodeSlot } from '../../src/node/world/node-slot.js';
+import type { NodeSlot } from '../../src/node/node-slot.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { show } from '../commands/harness.js';
 import { askWorld } from './asked-world.js';

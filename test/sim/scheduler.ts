@@ -8,7 +8,7 @@
  * - An event of an owner that died never runs; one of an owner that is paused runs when the pause ends.
  * - Every event is folded into the trace: two runs of one seed are the same run exactly if their traces are equal.
  */
-import type { Random } from '../../src/random.js';
+import type { Random } from '../../src/runtime/random.js';
 import { drainMicrotasks } from './microtasks.js';
 import { Trace } from './trace.js';
 

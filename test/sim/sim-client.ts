@@ -4,12 +4,13 @@
  * It is the ByteStream of the server's Connection and the client's socket in one. Each direction is a queue in order; of what the
  * server wrote before it died the client may still read everything. Events of the server's side belong to the server's life.
  */
-import type { Random } from '../../src/random.js';
+
 import type { ByteStream } from '../../src/resp/byte-stream.js';
 import { Connection, type ConnectionOptions, type RequestHandler } from '../../src/resp/connection.js';
 import { ReplyDecoder } from '../../src/resp/decoder.js';
 import { FairScheduler } from '../../src/resp/fair-scheduler.js';
 import type { Reply } from '../../src/resp/reply.js';
+import type { Random } from '../../src/runtime/random.js';
 import type { Scheduler } from './scheduler.js';
 import type { ProcessLife } from './sim-env.js';
 

@@ -7,8 +7,9 @@
  * Behind some commands it asks for a word of its own. Each request has one answer: with one too few or too many that word is not where it
  * belongs.
  */
-import type { Random } from '../../src/random.js';
+
 import type { Reply } from '../../src/resp/reply.js';
+import type { Random } from '../../src/runtime/random.js';
 import type { Fate } from './history.js';
 import type { ScheduledEvent, Scheduler } from './scheduler.js';
 import type { ClientConnection, ClientEvents } from './sim-client.js';

@@ -4,7 +4,7 @@
  * Events never carry a message, only the word that the head of a lane may arrive: so neither dice nor pauses reorder a lane.
  * Messages are copied when sent: what the sender does with its buffer afterwards is its own affair.
  */
-import { isAnswer, type Lane, type NodeId } from '../../src/rpc/transport.js';
+import { isAnswer, type Lane, type NodeId } from '../../src/rpc/transport/transport.js';
 import type { SimNetwork, SimTransport } from './sim-network.js';
 
 export const LANE_CODES: Readonly<Record<Lane, number>> = {

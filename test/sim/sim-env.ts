@@ -6,8 +6,8 @@
  *   (the crash came within an event) but can't touch the world.
  * - Deferred calls keep the order in which they were asked for.
  */
-import { type Env, type Log, type Timer, TURN_BUDGET_MS } from '../../src/env.js';
-import type { Random } from '../../src/random.js';
+import { type Env, type Log, type Timer, TURN_BUDGET_MS } from '../../src/runtime/env.js';
+import type { Random } from '../../src/runtime/random.js';
 import type { Owner, Scheduler } from './scheduler.js';
 
 /** What a machine's clocks are like, and what becomes of them while it runs. */

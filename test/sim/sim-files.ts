@@ -14,9 +14,10 @@
  *
  * Left out: making a folder is durable at once; reads never fail (see `corrupt` and `fault`).
  */
-import { invariant } from '../../src/assert.js';
-import type { Random } from '../../src/random.js';
+
+import type { Random } from '../../src/runtime/random.js';
 import type { AppendFile, Files } from '../../src/storage/files.js';
+import { invariant } from '../../src/util/assert.js';
 
 export type Schedule = (label: string, run: () => void) => void;
 export type CrashMode = 'drop' | 'torn' | 'scattered';

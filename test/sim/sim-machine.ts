@@ -5,22 +5,23 @@
  * at any of them, and then that effect has not happened. A crash takes from the disk what its mode says (sim-files.ts, the memory
  * engine); a `kill` ends the process only, and the page cache stays.
  */
-import { invariant } from '../../src/assert.js';
+
 import type { PlacementClient } from '../../src/cluster/topology.js';
-import type { Log } from '../../src/env.js';
-import type { ServingView } from '../../src/node/clients/session-host.js';
+import { type ActivityParts, ActivityReader } from '../../src/node/admin/activity.js';
+import { nodeView } from '../../src/node/admin/node-services.js';
+import type { ServingView } from '../../src/node/clients/session-deps.js';
+import type { NodeSettings } from '../../src/node/config/settings.js';
 import { type Identity, Node } from '../../src/node/node.js';
-import { type ActivityParts, ActivityReader } from '../../src/node/ops/activity.js';
-import { nodeView } from '../../src/node/ops/node-view.js';
-import type { NodeSlot } from '../../src/node/world/node-slot.js';
-import type { NodeSettings } from '../../src/node/world/settings.js';
-import type { NodeObserver, NodeWorld } from '../../src/node/world/world.js';
-import { type Random, seededRandom } from '../../src/random.js';
+import type { NodeSlot } from '../../src/node/node-slot.js';
+import type { NodeObserver, NodeWorld } from '../../src/node/runtime.js';
+import type { Log } from '../../src/runtime/env.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
 import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
 import { DiskFull } from '../../src/storage/disk-full.js';
 import type { Engine } from '../../src/storage/engine/engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import type { Files } from '../../src/storage/files.js';
+import { invariant } from '../../src/util/assert.js';
 import { DurableImage } from './checks/durable-image.js';
 import type { Scheduler } from './scheduler.js';
 import { type MachineClock, ProcessLife } from './sim-env.js';

@@ -3,7 +3,7 @@
  * or lose the answer to a transaction that happened. Leases run on the world's clock. The same contract test examines it as
  * the real ones.
  */
-import type { Env, Timer } from '../../src/env.js';
+
 import {
   type Campaign,
   type CampaignHandlers,
@@ -20,6 +20,7 @@ import {
   type WatchHandlers,
 } from '../../src/pm/store.js';
 import { RevisionedMap, WatchList } from '../../src/pm/stores/in-memory.js';
+import type { Env, Timer } from '../../src/runtime/env.js';
 
 export interface SimMetadataOptions {
   /** One way, at most; drawn anew for each message. */

@@ -1,9 +1,9 @@
-/** The simulated network keeps what src/rpc/transport.ts promises, whatever is cut, broken or slow. */
+/** The simulated network keeps what src/rpc/transport/transport.ts promises, whatever is cut, broken or slow. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '../../src/env.js';
-import { seededRandom } from '../../src/random.js';
-import { isAnswer, type Lane } from '../../src/rpc/transport.js';
+import { isAnswer, type Lane } from '../../src/rpc/transport/transport.js';
+import { silentLog } from '../../src/runtime/env.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { Scheduler } from './scheduler.js';
 import { ProcessLife } from './sim-env.js';
 import { SimNetwork, type SimTransport } from './sim-network.js';

@@ -1,5 +1,5 @@
 /**
- * The network between the nodes: what `src/rpc/transport.ts` promises, and everything that it does not.
+ * The network between the nodes: what `src/rpc/transport/transport.ts` promises, and everything that it does not.
  *
  * Modelled on two TCP connections with streams, as the real transport has them:
  * - Each node dials each peer. `control`, `sync`, `request` and `snapshot` go out on the connection that a node dialled; `ack`,
@@ -13,7 +13,6 @@
  *   and lets them come after their connection broke. Raft must bear that; the promise above holds for requests and replies.
  */
 import { crc32c } from '@node-rs/crc32';
-import type { Random } from '../../src/random.js';
 import {
   isAnswer,
   type Lane,
@@ -21,7 +20,8 @@ import {
   type PeerAddress,
   type PeerTransport,
   type TransportHandlers,
-} from '../../src/rpc/transport.js';
+} from '../../src/rpc/transport/transport.js';
+import type { Random } from '../../src/runtime/random.js';
 import type { Owner, Scheduler } from './scheduler.js';
 import { Connection, LANE_CODES } from './sim-connection.js';
 

@@ -17,25 +17,25 @@ import type {
   UserChange,
 } from '../../src/cluster/topology.js';
 import { withChange } from '../../src/cluster/topology-change.js';
-import type { Log } from '../../src/env.js';
 import type { Identity } from '../../src/node/node.js';
-import { Leadership } from '../../src/pm/leader.js';
+import { Leadership } from '../../src/pm/leadership.js';
 import { Manager, type ManagerOptions } from '../../src/pm/manager.js';
 import type { NodeSession } from '../../src/pm/nodes/registry.js';
-import type { GrowthLimits } from '../../src/pm/slots/growth.js';
+import type { GrowthLimits } from '../../src/pm/slots/auto-split.js';
 import type { MetadataStore } from '../../src/pm/store.js';
 import { TopologyMessages } from '../../src/pm/topology-messages.js';
-import { type Random, seededRandom } from '../../src/random.js';
 import {
   decodeReport,
   encodeReport,
   placementService,
   type SessionRequest,
   type SessionResponse,
-} from '../../src/rpc/placement-wire.js';
-import { KnownReplicas, ReportedReplicas } from '../../src/rpc/report-news.js';
-import { decodeTopologyChange } from '../../src/rpc/topology-change-wire.js';
-import { decodeTopology, type NodeAddress } from '../../src/rpc/topology-wire.js';
+} from '../../src/rpc/placement/placement-wire.js';
+import { KnownReplicas, ReportedReplicas } from '../../src/rpc/placement/report-delta.js';
+import { decodeTopologyChange } from '../../src/rpc/placement/topology-change-wire.js';
+import { decodeTopology, type NodeAddress } from '../../src/rpc/placement/topology-wire.js';
+import type { Log } from '../../src/runtime/env.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
 import type { Scheduler } from './scheduler.js';
 import { type MachineClock, ProcessLife } from './sim-env.js';
 import { SimMetadata } from './sim-metadata-store.js';

@@ -6,7 +6,7 @@
  */
 
 import type { TableInfo } from '../../src/cluster/topology.js';
-import { intervalOf, isByRange, slotOfKey } from '../../src/slot/model/layout.js';
+import { intervalOf, isByRange, slotOfKey } from '../../src/slot/model/table-layout.js';
 import { nextChanceUs } from './activity.js';
 import { ASYNC_TABLE, AsyncWorkload } from './async-workload.js';
 import { startCensus } from './census.js';

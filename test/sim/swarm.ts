@@ -4,11 +4,11 @@
  * Bounds are small on purpose: segments roll, batches fill, pools evict and lanes overflow within seconds. Two forms: a long life of a
  * minute with slow pulses, and a short one of some seconds with fast ones, for every day.
  */
-import type { NodeSettings } from '../../src/node/world/settings.js';
-import type { GrowthLimits } from '../../src/pm/slots/growth.js';
-import { type Random, seededRandom } from '../../src/random.js';
+import type { NodeSettings } from '../../src/node/config/settings.js';
+import type { GrowthLimits } from '../../src/pm/slots/auto-split.js';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
-import type { CheckpointSettings } from '../../src/slot/checkpoint/checkpoint.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
+import type { CheckpointSettings } from '../../src/slot/checkpoint/checkpointer.js';
 import { type ActivitySettings, type Burst, drawBursts } from './activity.js';
 import { ASYNC_TABLE, type AsyncSettings } from './async-workload.js';
 import {

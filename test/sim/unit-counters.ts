@@ -5,7 +5,7 @@
  * change was lost, done twice, or not yet to be seen. `left` and `right` of each slot only ever go up together, and with them one count for
  * all slots, of which slots get copies: who finds a copy finds what it counted.
  */
-import type { Random } from '../../src/random.js';
+import type { Random } from '../../src/runtime/random.js';
 
 type Line = readonly string[];
 

@@ -9,8 +9,8 @@
  * - `members`: two sets that get the same members together, and the union of both, which is never ahead of them.
  */
 import { type AppendTransaction, checkAppends } from '../../jepsen-style/checkers/append.js';
-import type { Random } from '../../src/random.js';
 import type { Reply } from '../../src/resp/reply.js';
+import type { Random } from '../../src/runtime/random.js';
 import type { Fate } from './history.js';
 import { type Look, UnitCounters } from './unit-counters.js';
 import { type Command, textOf } from './workload.js';

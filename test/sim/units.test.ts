@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { mock, test } from 'node:test';
 import type { Reply } from '../../src/resp/reply.js';
-import { stateMachine } from '../../src/scripting/machine.js';
+import { stateMachine } from '../../src/scripting/state-machine.js';
 import { type Ask, askWorld, entriesLogged } from './asked-world.js';
 import { encodeCommand } from './workload.js';
 import type { World } from './world.js';

@@ -7,8 +7,9 @@
  * - `pair`: two keys of one slot that only ever change together; a read must never see them differ.
  * - `doc/field`: registers in documents. `bloom/word`: words of Bloom filters. Other filters and sketches are only compared between replicas.
  */
-import type { Random } from '../../src/random.js';
+
 import type { Reply } from '../../src/resp/reply.js';
+import type { Random } from '../../src/runtime/random.js';
 import type { Action } from './checks/key-model.js';
 import type { Fate, History, Recorded } from './history.js';
 

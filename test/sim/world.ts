@@ -4,20 +4,21 @@
  * It is built from a seed and a scenario and has no other input. A broken oracle, an exception, a rejected promise that nobody caught
  * or a node that stops by itself ends the run with an error.
  */
-import { invariant } from '../../src/assert.js';
+
 import { userTables } from '../../src/cluster/manager-table.js';
-import type { Log } from '../../src/env.js';
-import { desiredOf } from '../../src/node/world/members.js';
-import { isAsDesired } from '../../src/node/world/membership-plan.js';
-import type { NodeSlot } from '../../src/node/world/node-slot.js';
-import type { NodeObserver } from '../../src/node/world/world.js';
+import type { NodeSlot } from '../../src/node/node-slot.js';
+import type { NodeObserver } from '../../src/node/runtime.js';
+import { desiredOf } from '../../src/node/topology/members.js';
+import { isAsDesired } from '../../src/node/topology/membership-plan.js';
 import { isJoint } from '../../src/raft/membership.js';
 import type { Message } from '../../src/raft/message.js';
-import { type Random, seededRandom } from '../../src/random.js';
-import { createCodec } from '../../src/rpc/codec.js';
-import type { Group } from '../../src/slot/model/group.js';
+import { createCodec } from '../../src/rpc/codec/raft-codec.js';
+import type { Log } from '../../src/runtime/env.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
+import type { Group } from '../../src/slot/model/request-body.js';
 import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
 import { decodeEntries, encodeEntries } from '../../src/storage/binlog/record.js';
+import { invariant } from '../../src/util/assert.js';
 import { ASYNC_TABLE } from './async-workload.js';
 import { CarriedPlacement } from './carried-placement.js';
 import { Oracles } from './checks/oracles.js';

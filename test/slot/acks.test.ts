@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { PeerProgress } from '../../src/raft/progress.js';
-import { type AckAnswer, type AckSource, Acks } from '../../src/slot/requests/acks.js';
+import { type AckAnswer, type AckSource, Acks } from '../../src/slot/requests/wait-acks.js';
 
 /** Leads term 7 with nine entries, of which it has entry 9 of term 7 and not what term 6 had put there. */
 function source(...matches: number[]): AckSource {

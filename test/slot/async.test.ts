@@ -1,7 +1,7 @@
 /** One group of an async table: what its leader answers before the majority, and what becomes of it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { AckAnswer } from '../../src/slot/requests/acks.js';
+import type { AckAnswer } from '../../src/slot/requests/wait-acks.js';
 import { Group, type Member, SETTINGS, SNAPSHOT } from './group.js';
 
 function asyncGroup(size = 3, settings = SETTINGS): Group {

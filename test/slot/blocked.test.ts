@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { BlockedClients, type Waiter } from '../../src/slot/blocked/clients.js';
-import type { Group } from '../../src/slot/model/group.js';
-import { nameOf } from '../../src/slot/model/keys.js';
-import type { Argv } from '../../src/slot/model/machine.js';
+import { BlockedClients, type Waiter } from '../../src/slot/blocked/blocked-clients.js';
+import { nameOf } from '../../src/slot/model/key-encoding.js';
+import type { Group } from '../../src/slot/model/request-body.js';
+import type { Argv } from '../../src/slot/model/state-machine.js';
 import type { View } from '../../src/slot/model/txn.js';
 import type { Outcome, SlotRequest } from '../../src/slot/requests/request.js';
 import { VirtualClock } from '../pm/virtual-env.js';

@@ -1,7 +1,7 @@
 /** Voters of a group whose leader's node is gone take turns. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { campaignTurn } from '../../src/slot/campaign-turn.js';
+import { campaignTurn } from '../../src/slot/campaign-order.js';
 
 const configuration = {
   voters: [1, 2, 3, 4, 5],

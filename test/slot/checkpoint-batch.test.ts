@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../src/random.js';
-import { readStoredStates } from '../../src/slot/checkpoint/states.js';
-import type { BodyLimits } from '../../src/slot/model/body.js';
-import { stateRange } from '../../src/slot/model/keys.js';
+import { seededRandom } from '../../src/runtime/random.js';
+import { readStoredStates } from '../../src/slot/checkpoint/stored-states.js';
+import { stateRange } from '../../src/slot/model/key-encoding.js';
+import type { BodyLimits } from '../../src/slot/model/value-body.js';
 import { allRows } from '../../src/storage/engine/rows.js';
 import { show } from '../commands/harness.js';
 import { shownBy } from '../commands/shown.js';

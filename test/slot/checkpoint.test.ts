@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { silentLog } from '../../src/env.js';
-import { seededRandom } from '../../src/random.js';
-import { type Checkpointed, Checkpointer } from '../../src/slot/checkpoint/checkpoint.js';
-import { DirtyRecords } from '../../src/slot/state/dirty-records.js';
-import { PagePool } from '../../src/slot/state/page-pool.js';
+import { silentLog } from '../../src/runtime/env.js';
+import { seededRandom } from '../../src/runtime/random.js';
+import { type Checkpointed, Checkpointer } from '../../src/slot/checkpoint/checkpointer.js';
+import { DirtyRecords } from '../../src/slot/state/pool/dirty-records.js';
+import { PagePool } from '../../src/slot/state/pool/page-pool.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { CHECKPOINT } from './home.js';
 

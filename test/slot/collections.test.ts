@@ -5,15 +5,15 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Random, seededRandom } from '../../src/random.js';
-import { stateMachine } from '../../src/scripting/machine.js';
-import type { CheckpointSettings } from '../../src/slot/checkpoint/checkpoint.js';
-import type { BodyLimits } from '../../src/slot/model/body.js';
-import { decodeEntry } from '../../src/slot/model/entry.js';
-import type { CommandGroup } from '../../src/slot/model/group.js';
-import type { StateMachine } from '../../src/slot/model/machine.js';
-import { generationOf, toKeyRecord } from '../../src/slot/state/cached-record.js';
-import { RangeCache } from '../../src/slot/state/ranges.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
+import { stateMachine } from '../../src/scripting/state-machine.js';
+import type { CheckpointSettings } from '../../src/slot/checkpoint/checkpointer.js';
+import { decodeEntry } from '../../src/slot/model/log-entry.js';
+import type { CommandGroup } from '../../src/slot/model/request-body.js';
+import type { StateMachine } from '../../src/slot/model/state-machine.js';
+import type { BodyLimits } from '../../src/slot/model/value-body.js';
+import { generationOf, toKeyRecord } from '../../src/slot/state/pool/cached-record.js';
+import { RangeCache } from '../../src/slot/state/scan/scan-index-loader.js';
 import { ReadView } from '../../src/slot/state/view.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { show } from '../commands/harness.js';

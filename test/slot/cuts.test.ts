@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type CutLog, type LostWriteCount, LostWrites } from '../../src/slot/async/lost-writes.js';
+import { encodeEntry } from '../../src/slot/model/log-entry.js';
 import {
   decodeDescriptor,
   encodeDescriptor,
   type ReplicaDescriptor,
-} from '../../src/slot/model/descriptor.js';
-import { encodeEntry } from '../../src/slot/model/entry.js';
-import { keysOf } from '../../src/slot/model/group.js';
+} from '../../src/slot/model/replica-descriptor.js';
+import { keysOf } from '../../src/slot/model/request-body.js';
 import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
 import { argv, tinyMachine } from './tiny-machine.js';
 

@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { FormatError } from '../../src/bytes.js';
 import {
   bytesOfGroup,
   type CommandEntry,
   decodeEntry,
   ENTRY_HEAD_BYTES_MAX,
   encodeEntry,
-} from '../../src/slot/model/entry.js';
+} from '../../src/slot/model/log-entry.js';
+import { FormatError } from '../../src/util/bytes.js';
 
 const argument = fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes));
 /** Names begin with none of the bytes by which steps and users are written. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { type Due, type DueVerdict, ExpiryWindow } from '../../src/slot/state/expiry.js';
+import { type Due, type DueVerdict, ExpiryWindow } from '../../src/slot/state/expiry/expiry-window.js';
 
 const step = fc.oneof(
   fc.record({ kind: fc.constant('set' as const), key: fc.nat(12), at: fc.nat(40) }),

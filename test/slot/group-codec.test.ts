@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { FormatError } from '../../src/bytes.js';
-import { argumentsOf, decodeEntry, encodeEntry } from '../../src/slot/model/entry.js';
-import type { Group } from '../../src/slot/model/group.js';
-import { readCommands, writtenCommands } from '../../src/slot/model/group-codec.js';
-import type { Step } from '../../src/slot/model/steps.js';
+import type { Step } from '../../src/slot/model/internal-commands.js';
+import { argumentsOf, decodeEntry, encodeEntry } from '../../src/slot/model/log-entry.js';
+import type { Group } from '../../src/slot/model/request-body.js';
+import { readCommands, writtenCommands } from '../../src/slot/model/request-body-codec.js';
+import { FormatError } from '../../src/util/bytes.js';
 
 const UNIT = '8.1.1ih0i8s9dh1d3.1';
 const key = (text: string): Buffer => Buffer.from(text);

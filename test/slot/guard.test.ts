@@ -1,7 +1,7 @@
 /** Transactions that lean on watched keys: done only if nobody touched them, whoever was on his way meanwhile. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RangeCache } from '../../src/slot/state/ranges.js';
+import { RangeCache } from '../../src/slot/state/scan/scan-index-loader.js';
 import { ReadView } from '../../src/slot/state/view.js';
 import { Watches } from '../../src/slot/state/watches.js';
 import { Group, type Member } from './group.js';

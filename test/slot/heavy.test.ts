@@ -1,11 +1,11 @@
 /** A command that holds up the event loop for long is announced, and begins once the word has left. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { sealPayload } from '../../src/rdb/payload.js';
+import { sealPayload } from '../../src/rdb/dump-payload.js';
 import type { Value } from '../../src/rdb/value.js';
 import { writeValue } from '../../src/rdb/write-value.js';
-import { stateMachine } from '../../src/scripting/machine.js';
-import { Announcements, BUSY_MS_MAX } from '../../src/slot/model/heavy.js';
+import { stateMachine } from '../../src/scripting/state-machine.js';
+import { Announcements, BUSY_MS_MAX } from '../../src/slot/model/long-running-commands.js';
 import { words } from '../commands/harness.js';
 
 const group = (kind: 'lone' | 'atomic', ...lengths: number[]) => ({

@@ -4,23 +4,23 @@
  */
 import assert from 'node:assert/strict';
 import { setImmediate as turn } from 'node:timers/promises';
-import { type Env, silentLog } from '../../src/env.js';
-import { type Random, seededRandom } from '../../src/random.js';
-import { EntryRun } from '../../src/slot/apply/apply.js';
+import { type Env, silentLog } from '../../src/runtime/env.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
+import { EntryRun } from '../../src/slot/apply/entry-execution.js';
 import {
   type Checkpointed,
   Checkpointer,
   type CheckpointSettings,
-} from '../../src/slot/checkpoint/checkpoint.js';
-import { readStoredStates } from '../../src/slot/checkpoint/states.js';
-import { BODY_LIMITS } from '../../src/slot/model/body.js';
-import { type CommandEntry, decodeEntry, encodeEntry } from '../../src/slot/model/entry.js';
-import { stateRange } from '../../src/slot/model/keys.js';
-import type { StateMachine } from '../../src/slot/model/machine.js';
+} from '../../src/slot/checkpoint/checkpointer.js';
+import { readStoredStates } from '../../src/slot/checkpoint/stored-states.js';
+import { stateRange } from '../../src/slot/model/key-encoding.js';
+import { type CommandEntry, decodeEntry, encodeEntry } from '../../src/slot/model/log-entry.js';
+import type { StateMachine } from '../../src/slot/model/state-machine.js';
 import { PageFault, type PageNeed } from '../../src/slot/model/txn.js';
-import { loadRange, RangeCache } from '../../src/slot/state/ranges.js';
-import type { StateMeta } from '../../src/slot/state/record.js';
-import { SlotState } from '../../src/slot/state/state.js';
+import { BODY_LIMITS } from '../../src/slot/model/value-body.js';
+import type { StateMeta } from '../../src/slot/state/record-codec.js';
+import { loadRange, RangeCache } from '../../src/slot/state/scan/scan-index-loader.js';
+import { SlotState } from '../../src/slot/state/slot-state.js';
 import { ReadView } from '../../src/slot/state/view.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { allRows } from '../../src/storage/engine/rows.js';

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Random, seededRandom } from '../../src/random.js';
-import { PartedEngine } from '../../src/slot/engine/parted-engine.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
+import { PartedEngine } from '../../src/slot/engine/range-mapped-engine.js';
 import {
   nameOf,
   parseRecordKey,
@@ -13,14 +13,14 @@ import {
   positionOf,
   recordRangeEnd,
   recordRangeStart,
-} from '../../src/slot/model/keys.js';
+} from '../../src/slot/model/key-encoding.js';
 import { ALL_HASH_SLOTS, ALL_NAMES, isWithin, positionOfKey } from '../../src/slot/model/position.js';
 import type { ScanPosition, Walk, WantedName } from '../../src/slot/model/txn.js';
-import { expiryOf, type KeptRecord, kindOf } from '../../src/slot/state/cached-record.js';
-import type { FoundPage } from '../../src/slot/state/key-names.js';
-import { loadRange, RangeCache } from '../../src/slot/state/ranges.js';
-import { decodeRecord } from '../../src/slot/state/record.js';
-import { SlotState } from '../../src/slot/state/state.js';
+import { expiryOf, type KeptRecord, kindOf } from '../../src/slot/state/pool/cached-record.js';
+import { decodeRecord } from '../../src/slot/state/record-codec.js';
+import type { FoundPage } from '../../src/slot/state/scan/scan-index.js';
+import { loadRange, RangeCache } from '../../src/slot/state/scan/scan-index-loader.js';
+import { SlotState } from '../../src/slot/state/slot-state.js';
 import type { Engine } from '../../src/storage/engine/engine.js';
 import { allRows } from '../../src/storage/engine/rows.js';
 import { show } from '../commands/harness.js';

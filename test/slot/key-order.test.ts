@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { lastOfEach, orderOf } from '../../src/slot/tree/key-order.js';
+import { lastOfEach, orderOf } from '../../src/slot/tree/key-sort.js';
 
 /** Many with the same beginning, some that end within it, and zeros, which stand for what is beyond an end. */
 const key = fc

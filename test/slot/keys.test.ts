@@ -2,9 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { FormatError } from '../../src/bytes.js';
-import { decodeDescriptor, encodeDescriptor, memberOf, nodeOf } from '../../src/slot/model/descriptor.js';
-import { HASH_SLOTS, hash14, hashRangeOfSlot, slotOfHash } from '../../src/slot/model/hash.js';
+import { HASH_SLOTS, hash14, hashRangeOfSlot, slotOfHash } from '../../src/slot/model/hash-slot.js';
 import {
   expiryKey,
   expiryRange,
@@ -21,9 +19,16 @@ import {
   recordRangeEnd,
   recordRangeStart,
   stateRange,
-} from '../../src/slot/model/keys.js';
-import { keep, toKeyRecord } from '../../src/slot/state/cached-record.js';
-import { decodeMeta, decodeRecord, encodeMeta, encodeRecord } from '../../src/slot/state/record.js';
+} from '../../src/slot/model/key-encoding.js';
+import {
+  decodeDescriptor,
+  encodeDescriptor,
+  memberOf,
+  nodeOf,
+} from '../../src/slot/model/replica-descriptor.js';
+import { keep, toKeyRecord } from '../../src/slot/state/pool/cached-record.js';
+import { decodeMeta, decodeRecord, encodeMeta, encodeRecord } from '../../src/slot/state/record-codec.js';
+import { FormatError } from '../../src/util/bytes.js';
 
 /** Zeros, ones and ff are what an escape gets wrong. */
 const key = fc

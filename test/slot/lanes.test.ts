@@ -1,7 +1,7 @@
-/** Sessions at one slot: which are remembered, and what is forgotten (taken.ts). */
+/** Sessions at one slot: which are remembered, and what is forgotten (slot/requests/pending-request.ts). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Lanes } from '../../src/slot/requests/taken.js';
+import { Lanes } from '../../src/slot/requests/pending-request.js';
 
 test('a session with nothing under way is as good as unknown', () => {
   const lanes = new Lanes<string>();

@@ -1,10 +1,10 @@
 /** What the engine should hold when all is said and done: living keys' rows, and nothing else. */
 import assert from 'node:assert/strict';
-import type { LongString } from '../../src/slot/model/body.js';
 import type { KeyRecord } from '../../src/slot/model/txn.js';
-import { generationOf } from '../../src/slot/state/cached-record.js';
-import { decodeRecord } from '../../src/slot/state/record.js';
-import { FIRST_SPARSE_PAGE, isSparse } from '../../src/slot/state/sparse-pages.js';
+import type { LongString } from '../../src/slot/model/value-body.js';
+import { generationOf } from '../../src/slot/state/pool/cached-record.js';
+import { decodeRecord } from '../../src/slot/state/record-codec.js';
+import { FIRST_SPARSE_PAGE, isSparse } from '../../src/slot/state/values/sparse-pages.js';
 import { decodePage } from '../../src/slot/tree/page.js';
 import type { Home } from './home.js';
 

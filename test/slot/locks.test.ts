@@ -1,10 +1,10 @@
 /** Keys that a unit over several slots has locked here: nobody else's, whoever came first, whoever leads. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { releaseStep, type UnitStep } from '../../src/slot/model/internal-commands.js';
 import { type Lock, LockTable } from '../../src/slot/model/lock-table.js';
-import { decodeLock, encodeLock, KeyLocks, lockName } from '../../src/slot/model/locks.js';
-import { releaseStep, type UnitStep } from '../../src/slot/model/steps.js';
-import { encodeEffects } from '../../src/slot/state/remote-rows.js';
+import { encodeEffects } from '../../src/slot/state/write-set.js';
+import { decodeLock, encodeLock, KeyLocks, lockName } from '../../src/slot/txn/key-locks.js';
 import { Group, SETTINGS } from './group.js';
 
 const UNIT = '7.1.x.1';

@@ -1,7 +1,7 @@
 /** How much of the log stays: by bytes, never what is not in the engine, and for a while what a snapshot's member needs. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LogTail } from '../../src/slot/snapshot/log-tail.js';
+import { LogTail } from '../../src/slot/log-compaction.js';
 
 const NOBODY = { after: Number.POSITIVE_INFINITY, bytesMax: 0 };
 /** Beside its data. */

@@ -1,8 +1,8 @@
 /** Pages go when memory is short: those in use last, a few in each turn of the event loop, and never one that is written nowhere. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Generation, generationOfNumbers } from '../../src/slot/model/body.js';
-import { PagePool } from '../../src/slot/state/page-pool.js';
+import { type Generation, generationOfNumbers } from '../../src/slot/model/value-body.js';
+import { PagePool } from '../../src/slot/state/pool/page-pool.js';
 import { listOf } from '../../src/slot/tree/byte-list.js';
 import type { TreePage } from '../../src/slot/tree/tree.js';
 

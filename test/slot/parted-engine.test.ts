@@ -1,10 +1,9 @@
 /** Rows of states in parts: read and written as if they lay under the state's own id. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { seededRandom } from '../../src/random.js';
-import { PartedEngine, type StatePart } from '../../src/slot/engine/parted-engine.js';
-import { generationOfNumbers } from '../../src/slot/model/body.js';
-import { hash14 } from '../../src/slot/model/hash.js';
+import { seededRandom } from '../../src/runtime/random.js';
+import { PartedEngine, type StatePart } from '../../src/slot/engine/range-mapped-engine.js';
+import { hash14 } from '../../src/slot/model/hash-slot.js';
 import {
   expiryKey,
   expiryRange,
@@ -18,9 +17,10 @@ import {
   recordRangeEnd,
   recordRangeStart,
   stateRange,
-} from '../../src/slot/model/keys.js';
+} from '../../src/slot/model/key-encoding.js';
 import { generationRange, pageKey, reclaimKey, reclaimRange } from '../../src/slot/model/page-keys.js';
 import { ALL_NAMES, isWithin, type Position } from '../../src/slot/model/position.js';
+import { generationOfNumbers } from '../../src/slot/model/value-body.js';
 import type { Engine, EngineRange } from '../../src/storage/engine/engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { allRows } from '../../src/storage/engine/rows.js';

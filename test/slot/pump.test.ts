@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { SaveBatch } from '../../src/slot/async/save-batch.js';
-import { Pump } from '../../src/slot/pump.js';
+import { Pump } from '../../src/slot/raft-scheduler.js';
 import type { Slot } from '../../src/slot/slot.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 import { HandBinlog } from './group.js';

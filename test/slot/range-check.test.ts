@@ -1,12 +1,12 @@
 /** A slot accepts only requests for keys that it owns, whatever the sender believes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { stepGroup } from '../../src/slot/model/group.js';
-import { hash14 } from '../../src/slot/model/hash.js';
-import { rowName } from '../../src/slot/model/keys.js';
-import { releaseStep, type Step } from '../../src/slot/model/steps.js';
+import { hash14 } from '../../src/slot/model/hash-slot.js';
+import { releaseStep, type Step } from '../../src/slot/model/internal-commands.js';
+import { rowName } from '../../src/slot/model/key-encoding.js';
+import { stepGroup } from '../../src/slot/model/request-body.js';
 import { ownsRequest } from '../../src/slot/requests/range-check.js';
-import { OwnKeys } from '../../src/slot/state/own-keys.js';
+import { OwnKeys } from '../../src/slot/state/key-ownership.js';
 
 const machine = { keys: (argv: readonly Buffer[]): readonly Buffer[] => argv.slice(1) };
 

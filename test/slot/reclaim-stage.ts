@@ -1,9 +1,9 @@
 /** An engine with the pages of large keys that are gone, and a reclaimer over it. */
-import { type Reclaimable, Reclaimer } from '../../src/slot/checkpoint/reclaim.js';
-import { generationOfNumbers } from '../../src/slot/model/body.js';
-import { stateRange } from '../../src/slot/model/keys.js';
+import { type Reclaimable, Reclaimer } from '../../src/slot/checkpoint/page-gc.js';
+import { stateRange } from '../../src/slot/model/key-encoding.js';
 import { pageKey, reclaimKey } from '../../src/slot/model/page-keys.js';
-import { PagePool } from '../../src/slot/state/page-pool.js';
+import { generationOfNumbers } from '../../src/slot/model/value-body.js';
+import { PagePool } from '../../src/slot/state/pool/page-pool.js';
 import type { EngineWrite } from '../../src/storage/engine/engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { allRows } from '../../src/storage/engine/rows.js';

@@ -1,7 +1,7 @@
 /** What large keys that are gone left behind: all of it goes, and no slot's leftovers keep another's waiting. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { generationOfNumbers } from '../../src/slot/model/body.js';
+import { generationOfNumbers } from '../../src/slot/model/value-body.js';
 import { Leftovers, PAGES, range } from './reclaim-stage.js';
 
 test('a slot with much to reclaim does not keep the others waiting', async () => {

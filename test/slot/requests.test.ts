@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { type TakenRead, TakenWrite } from '../../src/slot/requests/pending-request.js';
 import type { Outcome } from '../../src/slot/requests/request.js';
-import { type TakenRead, TakenWrite } from '../../src/slot/requests/taken.js';
 import { StubSlot } from './stub-slot.js';
 import { argv } from './tiny-machine.js';
 

@@ -1,7 +1,7 @@
 /** A node's slots share the memory of the pool: nobody is held to a share that others leave unused, and nobody loses his own. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SharedPool } from '../../src/slot/state/shared-pool.js';
+import { SharedPool } from '../../src/slot/state/pool/shared-pool.js';
 
 /** A sixty-fourth of it, 100, is spare. */
 const POOL = { poolBytes: 6400 };

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
-import { decodeEntry, encodeEntry } from '../../src/slot/model/entry.js';
+import { decodeEntry, encodeEntry } from '../../src/slot/model/log-entry.js';
 import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
 import { Group, type Member, SETTINGS } from './group.js';
 

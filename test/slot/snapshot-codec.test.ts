@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { FormatError } from '../../src/bytes.js';
 import {
   decodeSnapshotAck,
   decodeSnapshotMessage,
@@ -12,7 +11,8 @@ import {
   type SnapshotAck,
   type SnapshotMessage,
 } from '../../src/slot/snapshot/codec.js';
-import { RowAssembler, RowCutter } from '../../src/slot/snapshot/rows.js';
+import { RowAssembler, RowCutter } from '../../src/slot/snapshot/row-stream.js';
+import { FormatError } from '../../src/util/bytes.js';
 
 const plain = { noNullPrototype: true } as const;
 const number = fc.oneof(fc.nat(300), fc.maxSafeNat());

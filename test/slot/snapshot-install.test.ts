@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { decodeMark } from '../../src/slot/checkpoint/state-switch.js';
-import { nodeAreaRange, nodeKey, parseNodeKey } from '../../src/slot/model/keys.js';
+import { nodeAreaRange, nodeKey, parseNodeKey } from '../../src/slot/model/key-encoding.js';
 import { Installs, type ReceivedSnapshot } from '../../src/slot/snapshot/install.js';
-import { noResident } from '../../src/slot/state/resident.js';
+import { noResident } from '../../src/slot/state/pool/resident.js';
 import type { BinlogRecord } from '../../src/storage/binlog/binlog.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { allRows } from '../../src/storage/engine/rows.js';

@@ -1,12 +1,12 @@
 /** A snapshot on its way in, message by message: what it refuses, what it leaves behind, and when it is installed. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Checkpointer } from '../../src/slot/checkpoint/checkpoint.js';
-import { metaKey, nodeAreaRange, parseNodeKey, stateRange } from '../../src/slot/model/keys.js';
+import { Checkpointer } from '../../src/slot/checkpoint/checkpointer.js';
+import { metaKey, nodeAreaRange, parseNodeKey, stateRange } from '../../src/slot/model/key-encoding.js';
 import type { SnapshotAck, SnapshotMessage } from '../../src/slot/snapshot/codec.js';
 import type { InstallOutcome, ReceivedSnapshot } from '../../src/slot/snapshot/install.js';
 import { RECEIVED_CHUNKS_MAX, SnapshotReceiver } from '../../src/slot/snapshot/receiver.js';
-import { RowCutter } from '../../src/slot/snapshot/rows.js';
+import { RowCutter } from '../../src/slot/snapshot/row-stream.js';
 import type { EngineRange } from '../../src/storage/engine/engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { allRows } from '../../src/storage/engine/rows.js';

@@ -1,16 +1,16 @@
 /** What a start makes of marks in the binlog and pointers in the engine: a crash at any step leaves the old state or the new. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../src/random.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { encodeMark } from '../../src/slot/checkpoint/state-switch.js';
 import {
   finishInstalls,
   type MarkedReplica,
   readStoredStates,
   storedStateOf,
-} from '../../src/slot/checkpoint/states.js';
-import { metaKey, nodeKey, placeOf, recordKey } from '../../src/slot/model/keys.js';
-import { encodeMeta, type StateMeta } from '../../src/slot/state/record.js';
+} from '../../src/slot/checkpoint/stored-states.js';
+import { metaKey, nodeKey, placeOf, recordKey } from '../../src/slot/model/key-encoding.js';
+import { encodeMeta, type StateMeta } from '../../src/slot/state/record-codec.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 
 const REPLICA = 5;

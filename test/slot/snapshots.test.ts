@@ -1,8 +1,8 @@
 /** Replicas brought up by a snapshot: one that lags behind a log already cut, one that is born empty, and what may come in between. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { readStoredStates } from '../../src/slot/checkpoint/states.js';
-import { keyWithoutState, stateRange } from '../../src/slot/model/keys.js';
+import { readStoredStates } from '../../src/slot/checkpoint/stored-states.js';
+import { keyWithoutState, stateRange } from '../../src/slot/model/key-encoding.js';
 import {
   decodeSnapshotAck,
   decodeSnapshotMessage,

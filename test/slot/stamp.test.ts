@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { type Env, silentLog } from '../../src/env.js';
-import { seededRandom } from '../../src/random.js';
-import { SlotClock } from '../../src/slot/model/stamp.js';
+import { type Env, silentLog } from '../../src/runtime/env.js';
+import { seededRandom } from '../../src/runtime/random.js';
+import { SlotClock } from '../../src/slot/model/slot-clock.js';
 
 const START_MS = 1_000_000;
 const SLEW = 0.1;

@@ -1,13 +1,13 @@
 /** What a state by range remembers of names: which are unwritten, which SCAN cursors stand for them, and where it is written to. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { cutPlaceOf } from '../../src/node/peers/cut-place.js';
-import { seededRandom } from '../../src/random.js';
-import { recordKey } from '../../src/slot/model/keys.js';
-import { isOfGroup, ScanCursors } from '../../src/slot/state/cursors.js';
-import { OrderedNames } from '../../src/slot/state/ordered-names.js';
-import { OwnKeys } from '../../src/slot/state/own-keys.js';
-import { RecordOrder } from '../../src/slot/state/record-order.js';
+import { cutPlaceOf } from '../../src/node/splits/split-key.js';
+import { seededRandom } from '../../src/runtime/random.js';
+import { recordKey } from '../../src/slot/model/key-encoding.js';
+import { OwnKeys } from '../../src/slot/state/key-ownership.js';
+import { RecordOrder } from '../../src/slot/state/pool/record-order.js';
+import { OrderedNames } from '../../src/slot/state/pool/sorted-name-index.js';
+import { isOfGroup, ScanCursors } from '../../src/slot/state/scan/cursors.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 
 const NO_HASHES = { hash14: 0, hash32: 0 };

@@ -4,12 +4,12 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Random, seededRandom } from '../../src/random.js';
-import type { CommandEntry } from '../../src/slot/model/entry.js';
-import { decodeEntry } from '../../src/slot/model/entry.js';
-import type { CommandGroup } from '../../src/slot/model/group.js';
-import { hash32 } from '../../src/slot/model/keys.js';
-import { toKeyRecord } from '../../src/slot/state/cached-record.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
+import { hash32 } from '../../src/slot/model/key-encoding.js';
+import type { CommandEntry } from '../../src/slot/model/log-entry.js';
+import { decodeEntry } from '../../src/slot/model/log-entry.js';
+import type { CommandGroup } from '../../src/slot/model/request-body.js';
+import { toKeyRecord } from '../../src/slot/state/pool/cached-record.js';
 import { allRows } from '../../src/storage/engine/rows.js';
 import { runs } from '../runs.js';
 import { CHECKPOINT, Home } from './home.js';

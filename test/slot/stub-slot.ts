@@ -1,10 +1,10 @@
 /** A slot's admission by itself: its slot leads, has an empty state and a clock that stands, and gives no turns. The test moves the requests on. */
 import assert from 'node:assert/strict';
 import { Admission } from '../../src/slot/admission.js';
-import type { Argv } from '../../src/slot/model/machine.js';
+import type { Argv } from '../../src/slot/model/state-machine.js';
 import type { ServedSlot } from '../../src/slot/requests/served-slot.js';
-import { noPoolFigures } from '../../src/slot/state/pool-figures.js';
-import { SlotState } from '../../src/slot/state/state.js';
+import { noPoolFigures } from '../../src/slot/state/pool/pool-stats.js';
+import { SlotState } from '../../src/slot/state/slot-state.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { SETTINGS } from './group.js';
 

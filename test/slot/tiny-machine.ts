@@ -3,13 +3,13 @@
  * View and the Txn, and can break on purpose. Beside it, the same doors over a plain Map: the model that a slot is held to.
  */
 import assert from 'node:assert/strict';
-import { applyStep, readStep } from '../../src/commands/steps.js';
-import { seededRandom } from '../../src/random.js';
+import { applyStep, readStep } from '../../src/commands/core/internal-commands.js';
 import type { Reply } from '../../src/resp/reply.js';
-import type { CommandEntry } from '../../src/slot/model/entry.js';
-import { hash14 } from '../../src/slot/model/hash.js';
-import { hash32, nameOf, placeOf, positionOf } from '../../src/slot/model/keys.js';
-import type { Argv, StateMachine } from '../../src/slot/model/machine.js';
+import { seededRandom } from '../../src/runtime/random.js';
+import { hash14 } from '../../src/slot/model/hash-slot.js';
+import { hash32, nameOf, placeOf, positionOf } from '../../src/slot/model/key-encoding.js';
+import type { CommandEntry } from '../../src/slot/model/log-entry.js';
+import type { Argv, StateMachine } from '../../src/slot/model/state-machine.js';
 import {
   type KeyRecord,
   PageFault,

@@ -1,17 +1,17 @@
 /** What operations on large trees touch: pages read, written, freed and loaded; how full pages are. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { InvariantError } from '../../src/assert.js';
-import { seededRandom } from '../../src/random.js';
-import { lastOfEach } from '../../src/slot/tree/key-order.js';
-import { OrderedTree, type TreeEntry } from '../../src/slot/tree/ordered.js';
-import { PositionalTree } from '../../src/slot/tree/positional.js';
+import { seededRandom } from '../../src/runtime/random.js';
+import { lastOfEach } from '../../src/slot/tree/key-sort.js';
+import { OrderedTree, type TreeEntry } from '../../src/slot/tree/ordered-tree.js';
+import { PositionalTree } from '../../src/slot/tree/positional-tree.js';
 import {
   EMPTY_ROOT,
   PAGE_BYTES_TARGET,
   READ_AHEAD_PAGES_MAX,
   type TreeRoot,
 } from '../../src/slot/tree/tree.js';
+import { InvariantError } from '../../src/util/assert.js';
 import { checkTree, type TreeFacts } from './tree-check.js';
 import { type Outcome, PageStore } from './tree-store.js';
 

@@ -6,15 +6,15 @@
  * checkpoint, or of the one that was under way, with every invariant of tree-check.ts, and not a page in the engine that it doesn't have.
  */
 import assert from 'node:assert/strict';
-import { type Random, seededRandom } from '../../src/random.js';
-import { pageWrites } from '../../src/slot/checkpoint/batch.js';
-import { BODY_LIMITS, type Generation, generationOfNumbers } from '../../src/slot/model/body.js';
-import { keyInState, stateRange } from '../../src/slot/model/keys.js';
-import { type PageOfGeneration, PagePool } from '../../src/slot/state/page-pool.js';
-import { type PageHandle, PagesOfGeneration } from '../../src/slot/state/paged.js';
-import { OrderedTree } from '../../src/slot/tree/ordered.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
+import { pageWrites } from '../../src/slot/checkpoint/checkpoint-batch.js';
+import { keyInState, stateRange } from '../../src/slot/model/key-encoding.js';
+import { BODY_LIMITS, type Generation, generationOfNumbers } from '../../src/slot/model/value-body.js';
+import { type PageOfGeneration, PagePool } from '../../src/slot/state/pool/page-pool.js';
+import { type PageHandle, PagesOfGeneration } from '../../src/slot/state/values/paged-collections.js';
+import { OrderedTree } from '../../src/slot/tree/ordered-tree.js';
 import { decodePage } from '../../src/slot/tree/page.js';
-import { PositionalTree } from '../../src/slot/tree/positional.js';
+import { PositionalTree } from '../../src/slot/tree/positional-tree.js';
 import { EMPTY_ROOT, type Pages, type TreePage, type TreeRoot } from '../../src/slot/tree/tree.js';
 import type { Engine, EngineWrite } from '../../src/storage/engine/engine.js';
 import { allRows } from '../../src/storage/engine/rows.js';

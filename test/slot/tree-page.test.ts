@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { FormatError } from '../../src/bytes.js';
 import { compareAt, listOf } from '../../src/slot/tree/byte-list.js';
 import {
   childOfKey,
@@ -15,6 +14,7 @@ import {
   separatorOf,
   type TreePage,
 } from '../../src/slot/tree/page.js';
+import { FormatError } from '../../src/util/bytes.js';
 
 const string = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes));
 const ascending = (strings: Buffer[]): Buffer[] => strings.sort(Buffer.compare);

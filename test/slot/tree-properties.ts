@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
-import { OrderedTree, type TreeEntry } from '../../src/slot/tree/ordered.js';
-import { PositionalTree } from '../../src/slot/tree/positional.js';
+import { OrderedTree, type TreeEntry } from '../../src/slot/tree/ordered-tree.js';
+import { PositionalTree } from '../../src/slot/tree/positional-tree.js';
 import { EMPTY_ROOT, type Pages, READ_AHEAD_PAGES_MAX, type TreeRoot } from '../../src/slot/tree/tree.js';
 import { checkTree } from './tree-check.js';
 import { PageStore } from './tree-store.js';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { PositionalTree } from '../../src/slot/tree/positional.js';
+import { PositionalTree } from '../../src/slot/tree/positional-tree.js';
 import { EMPTY_ROOT } from '../../src/slot/tree/tree.js';
 import { checkTree } from './tree-check.js';
 import {

@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../src/random.js';
-import { stateMachine } from '../../src/scripting/machine.js';
+import { seededRandom } from '../../src/runtime/random.js';
+import { stateMachine } from '../../src/scripting/state-machine.js';
 import { NeedsLog } from '../../src/slot/model/txn.js';
-import { TrialTxn } from '../../src/slot/state/trial-txn.js';
-import { Trials } from '../../src/slot/trials.js';
+import { Trials } from '../../src/slot/read-only-fast-path.js';
+import { TrialTxn } from '../../src/slot/state/read-only-txn.js';
 import { show } from '../commands/harness.js';
 import { shownBy } from '../commands/shown.js';
 import { Group, type Member } from './group.js';

@@ -1,11 +1,11 @@
 /** Runs over a state: what a fault, a failing command, an atomic group, a clear and a death leave behind. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../src/random.js';
-import { EntryRun } from '../../src/slot/apply/apply.js';
-import { encodeEntry } from '../../src/slot/model/entry.js';
-import type { CommandGroup } from '../../src/slot/model/group.js';
-import { toKeyRecord } from '../../src/slot/state/cached-record.js';
+import { seededRandom } from '../../src/runtime/random.js';
+import { EntryRun } from '../../src/slot/apply/entry-execution.js';
+import { encodeEntry } from '../../src/slot/model/log-entry.js';
+import type { CommandGroup } from '../../src/slot/model/request-body.js';
+import { toKeyRecord } from '../../src/slot/state/pool/cached-record.js';
 import { ReadView } from '../../src/slot/state/view.js';
 import { faultOf, Home } from './home.js';
 import { argv, tinyMachine } from './tiny-machine.js';

@@ -1,7 +1,7 @@
 /** The doors to collections over any get, put and delete: for fakes and models, which hold whole records and no pages. */
-import type { ModuleKind } from '../../src/module-kinds.js';
-import type { BodyLimits, Generation } from '../../src/slot/model/body.js';
+
 import type { KeyRecord, RowsKind } from '../../src/slot/model/txn.js';
+import type { BodyLimits, Generation } from '../../src/slot/model/value-body.js';
 import type {
   EditableFields,
   EditableItems,
@@ -16,10 +16,6 @@ import type {
   Stream,
   Text,
 } from '../../src/slot/model/value-handles.js';
-import { copyKey } from '../../src/slot/state/copy-key.js';
-import { editSparseBytes, readSparseBytes } from '../../src/slot/state/sparse-bytes.js';
-import { editStream, readStream } from '../../src/slot/state/stream-editor.js';
-import { editText, readText } from '../../src/slot/state/text.js';
 import {
   editFields,
   editItems,
@@ -27,7 +23,12 @@ import {
   readFields,
   readItems,
   readSorted,
-} from '../../src/slot/state/value-editors.js';
+} from '../../src/slot/state/values/collection-handles.js';
+import { copyKey } from '../../src/slot/state/values/copy-key.js';
+import { editSparseBytes, readSparseBytes } from '../../src/slot/state/values/sparse-bytes.js';
+import { editStream, readStream } from '../../src/slot/state/values/stream-handles.js';
+import { editText, readText } from '../../src/slot/state/values/string-handles.js';
+import type { ModuleKind } from '../../src/util/module-kinds.js';
 
 export abstract class WithDoors {
   readonly limits: BodyLimits = {

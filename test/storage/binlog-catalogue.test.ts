@@ -1,7 +1,7 @@
 /** A large log is opened by its catalogues: it says the same as by its frames, and damage is found all the same, only later. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../src/random.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import type { OpenedBinlog, ReplicaIdentity } from '../../src/storage/binlog/recovery.js';
 import { SEGMENT_HEADER_BYTES } from '../../src/storage/binlog/segment.js';
 import { SimFiles } from '../sim/sim-files.js';

@@ -1,7 +1,7 @@
 /** Torn tails are cut, and only they; every other missing byte is told, to the right replicas. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../src/random.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import type { BinlogRecord } from '../../src/storage/binlog/binlog.js';
 import { parseFrame } from '../../src/storage/binlog/record.js';
 import type { OpenedBinlog } from '../../src/storage/binlog/recovery.js';

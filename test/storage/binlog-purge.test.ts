@@ -1,7 +1,7 @@
 /** Purge frees whole segments and loses nothing that anyone may still need, whatever it had to carry forward. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../src/random.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import type { Binlog } from '../../src/storage/binlog/binlog.js';
 import { SimFiles } from '../sim/sim-files.js';
 import { append, descriptor, hardState, open, run } from './log-model.js';

@@ -2,10 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32c } from '@node-rs/crc32';
-import { FormatError } from '../../src/bytes.js';
-import { seededRandom } from '../../src/random.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
-import { termRunsOf, termRunsOfEntries } from '../../src/storage/binlog/entries.js';
+import { termRunsOf, termRunsOfEntries } from '../../src/storage/binlog/entry-codec.js';
 import {
   BatchEncoder,
   decodeEntries,
@@ -21,6 +20,7 @@ import {
   segmentOfName,
   segmentPath,
 } from '../../src/storage/binlog/segment.js';
+import { FormatError } from '../../src/util/bytes.js';
 
 const MEMBER_MAX = Number.MAX_SAFE_INTEGER;
 

@@ -1,9 +1,9 @@
 /** What a caller of append and read sees: group commit, order, laziness, failures that are final. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { InvariantError } from '../../src/assert.js';
-import { seededRandom } from '../../src/random.js';
-import { AMPLE, LOW, RESERVED } from '../../src/storage/disk-gauge.js';
+import { seededRandom } from '../../src/runtime/random.js';
+import { AMPLE, LOW, RESERVED } from '../../src/storage/disk-space.js';
+import { InvariantError } from '../../src/util/assert.js';
 import { SimFiles } from '../sim/sim-files.js';
 import { append, descriptor, entry, hardState, open, run } from './log-model.js';
 

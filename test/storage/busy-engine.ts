@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import type { EngineWrite } from '../../src/storage/engine/engine.js';
-import { openEngineFolder } from '../../src/storage/engine/folder.js';
+import { openEngineFolder } from '../../src/storage/engine/engine-directory.js';
 
 const ROWS = 100;
 const WRITE_BUFFER_BYTES = 256 * 1024;

@@ -7,7 +7,7 @@
  * acknowledged.
  */
 import assert from 'node:assert/strict';
-import { type Random, seededRandom } from '../../src/random.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
 import type { Binlog, BinlogOptions, BinlogRecord, ReplicaId } from '../../src/storage/binlog/binlog.js';
 import type { ReplicaIdentity } from '../../src/storage/binlog/recovery.js';
 import { type CrashMode, SimFiles } from '../sim/sim-files.js';

@@ -6,15 +6,15 @@
  * leads to it or its snapshot's mark does, and the log goes on from there without a gap.
  */
 import assert from 'node:assert/strict';
-import type { NodeSlot } from '../../src/node/world/node-slot.js';
+import type { NodeSlot } from '../../src/node/node-slot.js';
 import { decodeMark } from '../../src/slot/checkpoint/state-switch.js';
-import { nodeAreaRange, parseNodeKey, stateRange } from '../../src/slot/model/keys.js';
+import { nodeAreaRange, parseNodeKey, stateRange } from '../../src/slot/model/key-encoding.js';
 import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
 import { decodeRecord, parseFrame } from '../../src/storage/binlog/record.js';
 import { decodeSegmentHeader, SEGMENT_HEADER_BYTES } from '../../src/storage/binlog/segment.js';
+import { opened } from '../../src/storage/engine/checksum-engine.js';
 import type { Engine, EngineRange } from '../../src/storage/engine/engine.js';
 import type { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
-import { opened } from '../../src/storage/engine/sealed-engine.js';
 import type { Files } from '../../src/storage/files.js';
 import { DurableLog } from '../sim/checks/durable-image.js';
 import type { SimFiles } from '../sim/sim-files.js';

@@ -4,12 +4,12 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { seededRandom } from '../../src/random.js';
+import { seededRandom } from '../../src/runtime/random.js';
+import { sealedRows } from '../../src/storage/engine/checksum-engine.js';
 import type { Engine, EngineIterator, EngineRange, EngineWrite } from '../../src/storage/engine/engine.js';
 import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { firstRows, nextRows } from '../../src/storage/engine/rows.js';
-import { sealedRows } from '../../src/storage/engine/sealed-engine.js';
 
 /** `reopen` closes cleanly and opens again. */
 interface Subject {

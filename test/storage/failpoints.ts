@@ -4,7 +4,7 @@
  * They are told from outside, by what is asked of `Files` and `Engine`: nothing in `src/` knows of them. A name stands for a step of
  * a protocol and not for a call: the same `sync` is that of a snapshot's mark, of a copy that purge makes, or of clients' entries.
  */
-import { nodeAreaRange, parseNodeKey } from '../../src/slot/model/keys.js';
+import { nodeAreaRange, parseNodeKey } from '../../src/slot/model/key-encoding.js';
 import { parseFrame } from '../../src/storage/binlog/record.js';
 import { BINLOG_FOLDER, segmentOfName } from '../../src/storage/binlog/segment.js';
 import type { Engine, EngineBatch, EngineWrite } from '../../src/storage/engine/engine.js';

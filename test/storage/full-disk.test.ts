@@ -1,11 +1,11 @@
 /** The log on a disk without room: nothing is promised, nothing is lost, and it goes on by itself. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { sampleSpaceDuringStart } from '../../src/node/disk/watch.js';
-import { seededRandom } from '../../src/random.js';
+import { sampleSpaceDuringStart } from '../../src/node/disk/disk-monitor.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import type { Binlog } from '../../src/storage/binlog/binlog.js';
 import { DiskFull, isDiskFull, SyncFailed } from '../../src/storage/disk-full.js';
-import { AMPLE, DiskGauge, LOW, STARVED } from '../../src/storage/disk-gauge.js';
+import { AMPLE, DiskGauge, LOW, STARVED } from '../../src/storage/disk-space.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 import { SimFiles } from '../sim/sim-files.js';
 import { append, descriptor, hardState, open, run } from './log-model.js';

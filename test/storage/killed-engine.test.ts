@@ -11,8 +11,8 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { isDamage } from '../../src/storage/damage.js';
-import { openEngineFolder } from '../../src/storage/engine/folder.js';
+import { isDamage } from '../../src/storage/corruption.js';
+import { openEngineFolder } from '../../src/storage/engine/engine-directory.js';
 import { checkTableFile, namesIn, tablesIn } from '../../src/storage/engine/level-check.js';
 import { rowsOf } from './busy-engine.js';
 

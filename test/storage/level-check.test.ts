@@ -7,9 +7,10 @@ import { cp, mkdtemp, readFile, rm, truncate, unlink, writeFile } from 'node:fs/
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { isDamage } from '../../src/storage/damage.js';
+import { isDamage } from '../../src/storage/corruption.js';
+import { sealEngine } from '../../src/storage/engine/checksum-engine.js';
 import type { EngineWrite } from '../../src/storage/engine/engine.js';
-import { openEngineFolder, putEngineAside } from '../../src/storage/engine/folder.js';
+import { openEngineFolder, putEngineAside } from '../../src/storage/engine/engine-directory.js';
 import { checkLevelFolder, namesIn, tablesIn } from '../../src/storage/engine/level-check.js';
 import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import {
@@ -18,7 +19,6 @@ import {
   LOG_BLOCK_BYTES,
   scanLevelLog,
 } from '../../src/storage/engine/level-format.js';
-import { sealEngine } from '../../src/storage/engine/sealed-engine.js';
 
 let root: string;
 let whole: string;

@@ -4,10 +4,11 @@ import { randomBytes } from 'node:crypto';
 import { appendFile, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { silentLog } from '../../src/env.js';
 import { EmbeddedStore } from '../../src/pm/stores/embedded.js';
+import { silentLog } from '../../src/runtime/env.js';
+import { systemEnv } from '../../src/runtime/system-env.js';
 import type { EngineRange, EngineWrite } from '../../src/storage/engine/engine.js';
-import { openEngineFolder } from '../../src/storage/engine/folder.js';
+import { openEngineFolder } from '../../src/storage/engine/engine-directory.js';
 import {
   checkLevelFolder,
   namesIn,
@@ -15,16 +16,15 @@ import {
   tableBytes,
   tablesIn,
 } from '../../src/storage/engine/level-check.js';
+import { encodeLevelLog } from '../../src/storage/engine/level-encoder.js';
 import { LevelFiles } from '../../src/storage/engine/level-files.js';
 import {
   currentManifestName,
   readManifest,
   rewriteManifest,
 } from '../../src/storage/engine/level-manifest.js';
-import { DeletedRanges } from '../../src/storage/engine/level-space.js';
-import { encodeLevelLog } from '../../src/storage/engine/level-writer.js';
+import { DeletedRanges } from '../../src/storage/engine/level-reclaim.js';
 import { allRows } from '../../src/storage/engine/rows.js';
-import { systemEnv } from '../../src/system-env.js';
 import { EVERYTHING, putRow, rowKey, SYNCED, scratchDirectory } from './level-folders.js';
 
 const KIB = 1024;

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { appendFile, truncate } from 'node:fs/promises';
 import { test } from 'node:test';
-import { ByteWriter } from '../../src/bytes.js';
-import { openEngineFolder } from '../../src/storage/engine/folder.js';
+import { openEngineFolder } from '../../src/storage/engine/engine-directory.js';
+import { encodeLevelLog } from '../../src/storage/engine/level-encoder.js';
 import { LOG_BLOCK_BYTES } from '../../src/storage/engine/level-format.js';
 import { readManifest } from '../../src/storage/engine/level-manifest.js';
-import { encodeLevelLog } from '../../src/storage/engine/level-writer.js';
+import { ByteWriter } from '../../src/util/bytes.js';
 import { putRow, rowKey, SYNCED, scratchDirectory } from './level-folders.js';
 
 const MIB = 1024 * 1024;

@@ -5,7 +5,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { ClassicLevel } from 'classic-level';
-import { openEngineFolder } from '../../src/storage/engine/folder.js';
+import { openEngineFolder } from '../../src/storage/engine/engine-directory.js';
 import { namesIn, tablesIn } from '../../src/storage/engine/level-check.js';
 import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import { readManifest, rewriteManifest, userKey } from '../../src/storage/engine/level-manifest.js';

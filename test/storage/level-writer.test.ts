@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { ClassicLevel } from 'classic-level';
 import { checkLevelFolder } from '../../src/storage/engine/level-check.js';
-import { levelFiles } from '../../src/storage/engine/level-writer.js';
+import { levelFiles } from '../../src/storage/engine/level-encoder.js';
 
 test('a database made of bytes holds its keys, a table each, and every checksum', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'talus-level-writer-'));

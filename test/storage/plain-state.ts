@@ -5,18 +5,18 @@
  * and nothing else of the program: it goes from a record's roots down to every leaf, so a page that is missing shows.
  */
 import assert from 'node:assert/strict';
-import { seededRandom } from '../../src/random.js';
-import { stateMachine } from '../../src/scripting/machine.js';
-import type { Body, Generation, PagedBody } from '../../src/slot/model/body.js';
-import { decodeEntry } from '../../src/slot/model/entry.js';
-import { parseExpiryKey, parseRecordKey } from '../../src/slot/model/keys.js';
+import { seededRandom } from '../../src/runtime/random.js';
+import { stateMachine } from '../../src/scripting/state-machine.js';
+import { parseExpiryKey, parseRecordKey } from '../../src/slot/model/key-encoding.js';
+import { decodeEntry } from '../../src/slot/model/log-entry.js';
 import { pageKey } from '../../src/slot/model/page-keys.js';
 import type { BytesRecord, KeyRecord } from '../../src/slot/model/txn.js';
-import { dueOf as dueMsOf } from '../../src/slot/state/cached-record.js';
-import { InlineOrdered } from '../../src/slot/state/inline.js';
-import { InlineScores } from '../../src/slot/state/inline-scores.js';
-import { decodeMeta, decodeRecord, type StateMeta } from '../../src/slot/state/record.js';
-import { FIRST_SPARSE_PAGE } from '../../src/slot/state/sparse-pages.js';
+import type { Body, Generation, PagedBody } from '../../src/slot/model/value-body.js';
+import { dueOf as dueMsOf } from '../../src/slot/state/pool/cached-record.js';
+import { decodeMeta, decodeRecord, type StateMeta } from '../../src/slot/state/record-codec.js';
+import { InlineOrdered } from '../../src/slot/state/values/inline-collections.js';
+import { InlineScores } from '../../src/slot/state/values/inline-scores.js';
+import { FIRST_SPARSE_PAGE } from '../../src/slot/state/values/sparse-pages.js';
 import { stringAt } from '../../src/slot/tree/byte-list.js';
 import { decodePage, type LeafPage, rowsOf } from '../../src/slot/tree/page.js';
 import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { ReadGatherer } from '../../src/storage/engine/read-gatherer.js';
+import { ReadGatherer } from '../../src/storage/engine/read-batcher.js';
 
 const keysOf = (...names: readonly string[]): Buffer[] => names.map((name) => Buffer.from(name));
 const textsOf = (rows: readonly (Buffer | undefined)[]) => rows.map((row) => row?.toString());

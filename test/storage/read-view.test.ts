@@ -1,16 +1,16 @@
 /** A view returns the rows of one moment, whatever is written while it is read. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { u32 } from '../../src/bytes.js';
-import { type Random, seededRandom } from '../../src/random.js';
-import { PartedEngine } from '../../src/slot/engine/parted-engine.js';
-import { recordKey, stateRange } from '../../src/slot/model/keys.js';
-import { isDamage } from '../../src/storage/damage.js';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
+import { PartedEngine } from '../../src/slot/engine/range-mapped-engine.js';
+import { recordKey, stateRange } from '../../src/slot/model/key-encoding.js';
+import { isDamage } from '../../src/storage/corruption.js';
+import { sealedRows } from '../../src/storage/engine/checksum-engine.js';
 import type { EngineIterator, EngineWrite } from '../../src/storage/engine/engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { type UndoSpace, ViewExpired } from '../../src/storage/engine/read-view.js';
 import { allRows, nextRows } from '../../src/storage/engine/rows.js';
-import { sealedRows } from '../../src/storage/engine/sealed-engine.js';
+import { u32 } from '../../src/util/bytes.js';
 
 const SYNCED = { sync: true };
 const ROWS = 60;

@@ -10,12 +10,12 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Disk, whyNoDisks } from '../../jepsen-style/disks.js';
-import { silentLog } from '../../src/env.js';
-import { STARVED } from '../../src/storage/disk-gauge.js';
+import { silentLog } from '../../src/runtime/env.js';
+import { systemEnv } from '../../src/runtime/system-env.js';
+import { STARVED } from '../../src/storage/disk-space.js';
 import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
-import { openSteadyEngine } from '../../src/storage/engine/steady-engine.js';
+import { openSteadyEngine } from '../../src/storage/engine/reopening-engine.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
-import { systemEnv } from '../../src/system-env.js';
 import { putRow, rowKey, SYNCED } from './level-folders.js';
 import { append, descriptor, entry, open } from './log-model.js';
 

@@ -1,8 +1,8 @@
 /** What memory knows of a log stays in step with itself, whatever is appended, cut, copied forward and dropped. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../src/random.js';
-import { ReplicaLog } from '../../src/storage/binlog/index.js';
+import { seededRandom } from '../../src/runtime/random.js';
+import { ReplicaLog } from '../../src/storage/binlog/binlog-index.js';
 
 test('the regions of a segment are those that lie in it', () => {
   for (let seed = 1; seed <= 200; seed++) {

@@ -1,11 +1,11 @@
 /** Rows that rot are found by whoever reads them, and by nobody else; folders of other versions are refused. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isDamage } from '../../src/storage/damage.js';
+import { isDamage } from '../../src/storage/corruption.js';
+import { sealEngine } from '../../src/storage/engine/checksum-engine.js';
 import type { Engine, EngineWrite } from '../../src/storage/engine/engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { allRows } from '../../src/storage/engine/rows.js';
-import { sealEngine } from '../../src/storage/engine/sealed-engine.js';
 
 const key = (text: string): Buffer => Buffer.from(`\x00\x00\x00\x07${text}`, 'latin1');
 const put = (text: string, value: string): EngineWrite => ({

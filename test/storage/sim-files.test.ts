@@ -1,7 +1,7 @@
 /** What a power cut leaves of the simulated disk: never less than what was synced, never more than what was written. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../src/random.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { type CrashMode, SimFiles } from '../sim/sim-files.js';
 
 const modes: readonly CrashMode[] = ['drop', 'torn', 'scattered'];

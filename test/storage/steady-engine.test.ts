@@ -1,12 +1,12 @@
 /** An engine whose disk is full is opened again when there is room; reads go on, and no acknowledged batch is lost. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '../../src/env.js';
+import { silentLog } from '../../src/runtime/env.js';
 import { DiskFull } from '../../src/storage/disk-full.js';
 import type { Engine, EngineBatch, EngineWrite } from '../../src/storage/engine/engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
+import { EngineReopened, openSteadyEngine } from '../../src/storage/engine/reopening-engine.js';
 import { nextRows } from '../../src/storage/engine/rows.js';
-import { EngineReopened, openSteadyEngine } from '../../src/storage/engine/steady-engine.js';
 
 const ROOM_BYTES = 100;
 

@@ -1,7 +1,8 @@
 /** Data of every kind, and clients that go on changing it. */
-import { ask } from '../../src/transfer/asker.js';
-import type { Argv } from '../../src/transfer/commands.js';
-import type { SteadyClient } from '../../src/transfer/steady-client.js';
+
+import type { Argv } from '../../src/import-export/client/command-encoding.js';
+import { ask } from '../../src/import-export/client/command-runner.js';
+import type { SteadyClient } from '../../src/import-export/client/reconnecting-client.js';
 import { realEnv } from '../pm/real.js';
 
 const LIBRARY = `#!lua name=greetings

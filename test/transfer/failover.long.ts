@@ -1,7 +1,7 @@
 /** Nodes are killed while an import applies changes that must not be lost, doubled or out of place. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ask } from '../../src/transfer/asker.js';
+import { ask } from '../../src/import-export/client/command-runner.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../cluster/talus-cluster.js';
 import { RealRedis } from '../conformance/real-redis.js';
 import { eventually, realEnv } from '../pm/real.js';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { ask } from '../../src/transfer/asker.js';
+import { ask } from '../../src/import-export/client/command-runner.js';
 import { RealRedis } from '../conformance/real-redis.js';
 import { realEnv, temporaryFolder } from '../pm/real.js';
 import { everyKind, Writers } from './contents.js';

@@ -8,12 +8,12 @@ import assert from 'node:assert/strict';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { murmur32, murmur64 } from '../../src/commands/murmur.js';
-import { MODULE_KINDS, type ModuleKind } from '../../src/module-kinds.js';
+import { murmur32, murmur64 } from '../../src/commands/util/murmur.js';
+import { ask } from '../../src/import-export/client/command-runner.js';
+import { numberOf, textOf } from '../../src/import-export/client/reply-accessors.js';
 import { Crc64 } from '../../src/rdb/crc64.js';
 import type { Reply } from '../../src/resp/reply.js';
-import { ask } from '../../src/transfer/asker.js';
-import { numberOf, textOf } from '../../src/transfer/replies.js';
+import { MODULE_KINDS, type ModuleKind } from '../../src/util/module-kinds.js';
 import { realEnv, temporaryFolder } from '../pm/real.js';
 import { clientOf, runTalus, startTalus } from './servers.js';
 

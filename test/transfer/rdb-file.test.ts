@@ -1,12 +1,12 @@
 /** RDB files without a Redis at hand: any split of the bytes, what older and newer servers write, and damage. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ByteWriter } from '../../src/bytes.js';
+import { FileCheck } from '../../src/import-export/import/file-check.js';
 import { type RdbItem, RdbReader } from '../../src/rdb/file-reader.js';
 import { databaseItem, fileHead, keyItem, libraryItem, sealedFile } from '../../src/rdb/file-writer.js';
 import { writeLength, writeString } from '../../src/rdb/strings.js';
 import { writeValue } from '../../src/rdb/write-value.js';
-import { FileCheck } from '../../src/transfer/file-check.js';
+import { ByteWriter } from '../../src/util/bytes.js';
 import { ARRAY_VALUE, MODULE_VALUE } from '../rdb/corpus.js';
 import { oldValue } from '../rdb/old-layouts.js';
 

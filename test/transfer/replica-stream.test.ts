@@ -1,16 +1,16 @@
 /** What a master sends, cut anywhere; and what becomes of its commands. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { encodeCommands } from '../../src/import-export/client/command-encoding.js';
+import { withAbsoluteExpiry } from '../../src/import-export/source/absolute-expiries.js';
+import { type Effect, SourceCommands } from '../../src/import-export/source/command-translator.js';
+import { Lag } from '../../src/import-export/source/replication-lag.js';
+import { ReplicaStream } from '../../src/import-export/source/replication-parser.js';
+import { withHeldExpiry } from '../../src/import-export/target/deferred-expiries.js';
+import { openPayload, sealPayload } from '../../src/rdb/dump-payload.js';
 import { databaseItem, fileHead, sealedFile } from '../../src/rdb/file-writer.js';
-import { openPayload, sealPayload } from '../../src/rdb/payload.js';
 import { fieldsThatExpire } from '../../src/rdb/read-value.js';
 import { writeValue } from '../../src/rdb/write-value.js';
-import { withAbsoluteExpiry } from '../../src/transfer/absolute-expiries.js';
-import { encodeCommands } from '../../src/transfer/commands.js';
-import { withHeldExpiry } from '../../src/transfer/held-expiries.js';
-import { Lag } from '../../src/transfer/lag.js';
-import { ReplicaStream } from '../../src/transfer/replica-stream.js';
-import { type Effect, SourceCommands } from '../../src/transfer/source-commands.js';
 
 const MARK = 'f'.repeat(40);
 

@@ -1,7 +1,7 @@
 /** Which commands wait for which others. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Destination, type Directed, roundsOf } from '../../src/transfer/rounds.js';
+import { type Destination, type Directed, roundsOf } from '../../src/import-export/target/rounds.js';
 
 /** `3 SET a`: for writer 3; what follows the name are keys. */
 function directed(line: string): Directed {

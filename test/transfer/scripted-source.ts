@@ -3,8 +3,8 @@
  */
 import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
+import { type Argv, encodeCommands } from '../../src/import-export/client/command-encoding.js';
 import { RequestParser } from '../../src/resp/parser.js';
-import { type Argv, encodeCommands } from '../../src/transfer/commands.js';
 
 const HISTORY = 'a'.repeat(40);
 

@@ -5,12 +5,12 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
+import type { Argv } from '../../src/import-export/client/command-encoding.js';
+import { ask } from '../../src/import-export/client/command-runner.js';
+import { SteadyClient } from '../../src/import-export/client/reconnecting-client.js';
+import { scan } from '../../src/import-export/client/scan-keys.js';
+import { parseAddress } from '../../src/import-export/client/server-address.js';
 import type { Reply } from '../../src/resp/reply.js';
-import { parseAddress } from '../../src/transfer/address.js';
-import { ask } from '../../src/transfer/asker.js';
-import type { Argv } from '../../src/transfer/commands.js';
-import { scan } from '../../src/transfer/scan.js';
-import { SteadyClient } from '../../src/transfer/steady-client.js';
 import { SEVERAL_SLOTS, TALUS, TalusCluster } from '../cluster/talus-cluster.js';
 import { realEnv } from '../pm/real.js';
 

@@ -3,14 +3,14 @@
  * this node.
  */
 import { array, bulk, error, integer, map, OK, type Reply } from '../../resp/reply.js';
-import { integerArgument, isWord } from '../arguments.js';
-import { type Args, CommandError, type LocalRow } from '../command.js';
-import { quoted, wrongSubcommandUse } from '../errors.js';
-import type { Catalogue } from '../lookup.js';
-import { forOperators } from '../operators.js';
+import { integerArgument, isWord } from '../core/arguments.js';
+import { CONNECTION_FLAGS, traits } from '../core/command-flags.js';
+import type { Catalogue } from '../core/command-registry.js';
+import { type Args, CommandError, type LocalRow } from '../core/command-spec.js';
+import { quoted, wrongSubcommandUse } from '../core/errors.js';
+import { forOperators } from '../core/operator-only.js';
+import { helpReply } from '../core/text-replies.js';
 import type { Session } from '../server/session.js';
-import { helpReply } from '../text.js';
-import { CONNECTION_FLAGS, traits } from '../traits.js';
 import { CATEGORIES } from './selector.js';
 import { userRows } from './users.js';
 

@@ -4,11 +4,11 @@
  *
  * One set of rights must allow the whole of a command: command, all keys, all channels.
  */
-import { isWord } from '../arguments.js';
-import type { Args, CommandRow } from '../command.js';
-import { globMatches } from '../glob.js';
-import type { KeyFlags, KeyPlace } from '../key-specs.js';
-import type { Catalogue } from '../lookup.js';
+import { isWord } from '../core/arguments.js';
+import type { Catalogue } from '../core/command-registry.js';
+import type { Args, CommandRow } from '../core/command-spec.js';
+import type { KeyFlags, KeyPlace } from '../core/key-specs.js';
+import { globMatches } from '../util/glob.js';
 import type { KeyPattern, Selector } from './selector.js';
 import type { User } from './user.js';
 

@@ -4,8 +4,9 @@
  * What was allowed and denied is kept as it was given, in order, so that it can be shown and read back without loss, also by a node that
  * knows other commands; permissions.ts makes out what it comes to.
  */
-import { CommandError } from '../command.js';
-import type { Catalogue } from '../lookup.js';
+
+import type { Catalogue } from '../core/command-registry.js';
+import { CommandError } from '../core/command-spec.js';
 import { isKnownToRedis, REDIS_CATEGORIES, takesFirstArgument } from './redis-names.js';
 
 export interface KeyPattern {

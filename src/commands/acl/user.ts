@@ -5,8 +5,8 @@
  * Valkey's `db=0,1`, by number or name; a user that has none named may use all databases, and tables that need no password.
  */
 import type { UserInfo } from '../../cluster/topology.js';
-import { CommandError } from '../command.js';
-import type { Catalogue } from '../lookup.js';
+import type { Catalogue } from '../core/command-registry.js';
+import { CommandError } from '../core/command-spec.js';
 import { BLANKS, NO_RIGHTS, type Selector, selectorText, withRule } from './selector.js';
 
 export interface User {

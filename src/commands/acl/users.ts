@@ -6,14 +6,14 @@
  */
 import type { UserInfo } from '../../cluster/topology.js';
 import { array, bulk, error, integer, map, NULL, OK, type Reply } from '../../resp/reply.js';
-import { isWord } from '../arguments.js';
-import { type Args, CommandError, type LocalRow } from '../command.js';
-import { quoted, wrongArity } from '../errors.js';
-import type { Catalogue } from '../lookup.js';
-import { forOperators } from '../operators.js';
-import type { UsersView } from '../server/inside.js';
+import { isWord } from '../core/arguments.js';
+import { CONNECTION_FLAGS, traits } from '../core/command-flags.js';
+import type { Catalogue } from '../core/command-registry.js';
+import { type Args, CommandError, type LocalRow } from '../core/command-spec.js';
+import { quoted, wrongArity } from '../core/errors.js';
+import { forOperators } from '../core/operator-only.js';
+import type { UsersView } from '../server/node-admin.js';
 import type { Session } from '../server/session.js';
-import { CONNECTION_FLAGS, traits } from '../traits.js';
 import { type Denial, Permissions } from './permissions.js';
 import { channelsText, commandsText, hasBlank, keysText, type Selector } from './selector.js';
 import {

@@ -2,17 +2,17 @@
  * Places in a sorted set, by their geohash as score: GEOADD, GEOPOS, GEODIST, GEOHASH.
  */
 import { array, bulk, NULL, NULL_ARRAY, type Reply } from '../../resp/reply.js';
-import { scoreOfSortKey } from '../../slot/model/keys.js';
+import { scoreOfSortKey } from '../../slot/model/key-encoding.js';
 import type { ReadContext, View } from '../../slot/model/txn.js';
-import { isWord } from '../arguments.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../command.js';
-import { syntaxError } from '../errors.js';
-import { READ_KEY, UPDATE_KEY } from '../key-specs.js';
-import { followsRedis74 } from '../levels.js';
+import { isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { syntaxError } from '../core/errors.js';
+import { followsRedis74 } from '../core/feature-levels.js';
+import { READ_KEY, UPDATE_KEY } from '../core/key-specs.js';
 import { scoreArgument } from '../sorted-sets/score.js';
 import { sortedAt } from '../sorted-sets/sorted-set.js';
 import { type Addition, addScored, type Option } from '../sorted-sets/zadd.js';
-import { traits } from '../traits.js';
 import { geohashText, LATITUDE_MAX, LONGITUDE_MAX, placeOfScore, scoreOfPlace } from './geohash.js';
 import { type Distance, distanceM, legacyDistanceM, type Place } from './sphere.js';
 

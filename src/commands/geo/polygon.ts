@@ -2,7 +2,7 @@
  * Polygons for GEOSEARCH BYPOLYGON, as in Valkey 9. Edges are straight lines on the map of longitudes and latitudes, and distances are measured
  * from the centroid of the vertices. Like sphere.ts, this file uses only operations that give the same bits on every replica.
  */
-import { maxOf } from '../../lists.js';
+import { maxOf } from '../../util/lists.js';
 import { arcsine, cosine, distanceOfLatitudesM, type Place, sine } from './sphere.js';
 
 const RADIANS_PER_DEGREE = Math.PI / 180;

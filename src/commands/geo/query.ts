@@ -4,11 +4,11 @@
  * Redis looks at the key before it reads the options, and so does this: which mistake is told depends on it, and a center may be a member.
  */
 
-import { scoreOfSortKey } from '../../slot/model/keys.js';
+import { scoreOfSortKey } from '../../slot/model/key-encoding.js';
 import type { Sorted } from '../../slot/model/txn.js';
-import { integerArgument, isWord } from '../arguments.js';
-import { type Args, CommandError } from '../command.js';
-import { syntaxError } from '../errors.js';
+import { integerArgument, isWord } from '../core/arguments.js';
+import { type Args, CommandError } from '../core/command-spec.js';
+import { syntaxError } from '../core/errors.js';
 import { scoreArgument } from '../sorted-sets/score.js';
 import { placeArgument, unitArgument } from './geo.js';
 import { placeOfScore } from './geohash.js';

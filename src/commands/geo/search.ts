@@ -6,16 +6,16 @@
  */
 
 import { array, bulk, EMPTY_ARRAY, integer, type Reply } from '../../resp/reply.js';
-import { sortKeyOf } from '../../slot/model/keys.js';
+import { sortKeyOf } from '../../slot/model/key-encoding.js';
 import type { ReadContext, Sorted, View } from '../../slot/model/txn.js';
-import { within } from '../collection.js';
-import type { Args, ReadRow, WriteRow } from '../command.js';
-import { keyAfter, keyAt, keys, READ_KEY } from '../key-specs.js';
-import { followsRedis74 } from '../levels.js';
+import { within } from '../collections/collection.js';
+import { storeSorted } from '../collections/store-result.js';
+import { traits } from '../core/command-flags.js';
+import type { Args, ReadRow, WriteRow } from '../core/command-spec.js';
+import { followsRedis74 } from '../core/feature-levels.js';
+import { keyAfter, keyAt, keys, READ_KEY } from '../core/key-specs.js';
 import { scoredOf } from '../sorted-sets/score.js';
 import { sortedAt } from '../sorted-sets/sorted-set.js';
-import { storeSorted } from '../store.js';
-import { traits } from '../traits.js';
 import { distanceFor, distanceReply, placeReply } from './geo.js';
 import { placeOfScore, rangesWithin } from './geohash.js';
 import { polygonContains, polygonExtent } from './polygon.js';

@@ -3,11 +3,11 @@
  *
  * Three generations of them check differently; the texts are those of Redis 8.
  */
-import { INT64_MAX, integerArgument, isWord } from '../arguments.js';
-import { type Args, CommandError } from '../command.js';
-import { quoted, wrongArity } from '../errors.js';
-import { expireAt, type TimeUnit } from '../expire-time.js';
-import { CONDITIONS, type Condition } from '../expiry.js';
+import { INT64_MAX, integerArgument, isWord } from '../core/arguments.js';
+import { type Args, CommandError } from '../core/command-spec.js';
+import { quoted, wrongArity } from '../core/errors.js';
+import { expireAt, type TimeUnit } from '../keys/expire-time.js';
+import { CONDITIONS, type Condition } from '../keys/expiry.js';
 import { type GivenExpiry, unitNamed } from '../strings/string.js';
 
 /** KEY FIELDS COUNT FIELD ..., and nothing else. */

@@ -6,15 +6,15 @@
 import { entriesOf, listOf } from '../../resp/packer.js';
 import { array, bulk, integer, NULL, OK, type Reply } from '../../resp/reply.js';
 import type { EditableFields, Fields, Pair, Txn, View } from '../../slot/model/txn.js';
-import { integerArgument, isWord, parseInteger } from '../arguments.js';
-import { isThere, pickOptions, picksReply, WALKED_NOTHING, walk } from '../collection.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../command.js';
-import { wrongArity } from '../errors.js';
-import { CHANGE_KEY, DELETE_KEY, INSERT_KEY, READ_KEY, SEEN_KEY, UPDATE_KEY } from '../key-specs.js';
-import { followsRedis74 } from '../levels.js';
-import { addFloats, addIntegers, floatArgument } from '../number.js';
-import { scanCursor } from '../scan.js';
-import { traits } from '../traits.js';
+import { isThere, pickOptions, picksReply, WALKED_NOTHING, walk } from '../collections/collection.js';
+import { integerArgument, isWord, parseInteger } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { wrongArity } from '../core/errors.js';
+import { followsRedis74 } from '../core/feature-levels.js';
+import { CHANGE_KEY, DELETE_KEY, INSERT_KEY, READ_KEY, SEEN_KEY, UPDATE_KEY } from '../core/key-specs.js';
+import { scanCursor } from '../keys/scan.js';
+import { addFloats, addIntegers, floatArgument } from '../strings/increment.js';
 
 const READ = { group: 'hash', ...traits('hash', ['readonly']), keys: READ_KEY } as const;
 const FAST_READ = { group: 'hash', ...traits('hash', ['readonly', 'fast']), keys: READ_KEY } as const;

@@ -3,14 +3,15 @@
  *
  * Negative indexes count from the end.
  */
-import { maxOf } from '../../lists.js';
+
 import { bulk, integer, NULL, type Reply } from '../../resp/reply.js';
 import type { Txn } from '../../slot/model/txn.js';
-import { indexArgument, isWord } from '../arguments.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../command.js';
-import { syntaxError } from '../errors.js';
-import { CHANGE_KEY, READ_KEY, TAKE_KEY, UPDATE_KEY } from '../key-specs.js';
-import { traits } from '../traits.js';
+import { maxOf } from '../../util/lists.js';
+import { indexArgument, isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { syntaxError } from '../core/errors.js';
+import { CHANGE_KEY, READ_KEY, TAKE_KEY, UPDATE_KEY } from '../core/key-specs.js';
 import {
   changeEach,
   documentAt,
@@ -20,13 +21,13 @@ import {
   pathArgument,
   READS_PATH,
   showEach,
-} from './answers.js';
-import { levelOf } from './change.js';
+} from './command-helpers.js';
 import { checkJson, weightOfText } from './document-commands.js';
+import { levelOf } from './edit.js';
 import { DEPTH_MAX, parseArgument, TOO_DEEP } from './parse.js';
 import type { Node } from './path.js';
 import { expanded, type Format, formatArgument } from './read-commands.js';
-import { jsonText } from './text.js';
+import { jsonText } from './stringify.js';
 import { copyOf, depthOf, isArray, isSame, type Json, type JsonArray } from './values.js';
 
 const NOT_AN_ARRAY = 'not an array';

@@ -3,19 +3,19 @@
  */
 import { integer, NULL, OK, type Reply } from '../../resp/reply.js';
 import type { Txn } from '../../slot/model/txn.js';
-import { isWord } from '../arguments.js';
-import { type Args, CommandError, type WriteRow } from '../command.js';
-import { syntaxError, wrongArity } from '../errors.js';
-import { DELETE_KEY, KeySpecs, UPDATE_KEY } from '../key-specs.js';
-import { traits } from '../traits.js';
-import { documentToChange, isDocument, pathArgument } from './answers.js';
-import { type Only, putAt, removeNodes, replaceNode } from './change.js';
+import { isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type WriteRow } from '../core/command-spec.js';
+import { syntaxError, wrongArity } from '../core/errors.js';
+import { DELETE_KEY, KeySpecs, UPDATE_KEY } from '../core/key-specs.js';
+import { documentToChange, isDocument, pathArgument } from './command-helpers.js';
 import { type JsonDocument, openToChange, putDocument } from './document.js';
+import { type Only, putAt, removeNodes, replaceNode } from './edit.js';
 import { FLOAT_TYPES, type FloatType, narrowArrays } from './floats.js';
 import { mergeAt } from './merge.js';
 import { parseArgument } from './parse.js';
 import { nodesAt } from './path.js';
-import { isStatic, type Path } from './path-syntax.js';
+import { isStatic, type Path } from './path-parser.js';
 import { isArray, isContainer, isObject, type Json, PlainArray, PlainObject } from './values.js';
 
 const NOT_AT_ROOT = 'ERR new objects must be created at the root';

@@ -1,5 +1,5 @@
 /**
- * One document while a command reads or changes it, over its key's head and rows (rows.ts).
+ * One document while a command reads or changes it, over its key's head and rows (storage-format.ts).
  *
  * A value whose text fits a *cell* stands there whole, as text; a larger array or object has a row for each element, and each of these holds
  * a cell again. So a small document is one text, and a path into a large one reads and writes few rows. What a command changes in a cell
@@ -7,12 +7,13 @@
  *
  * Left out: which values a path means (path.ts), and what commands do to them.
  */
-import { packed } from '../../bytes.js';
+
 import type { Change, EditableStream, Ordered, Pair, Stream, Txn, View } from '../../slot/model/txn.js';
-import { type RankRange, within } from '../collection.js';
-import { CommandError } from '../command.js';
-import { FIRST_LABEL, LABEL_GAP } from './labels.js';
-import { isLarge, LargeArray, LargeObject, loadAll, type Move, type Shelf } from './large.js';
+import { packed } from '../../util/bytes.js';
+import { type RankRange, within } from '../collections/collection.js';
+import { CommandError } from '../core/command-spec.js';
+import { isLarge, LargeArray, LargeObject, loadAll, type Move, type Shelf } from './large-containers.js';
+import { FIRST_LABEL, LABEL_GAP } from './order-labels.js';
 import { parseJson } from './parse.js';
 import {
   decodeDocumentHead,
@@ -28,8 +29,8 @@ import {
   type Reference,
   referenceIn,
   referenceSlot,
-} from './rows.js';
-import { scalarText, stringText } from './text.js';
+} from './storage-format.js';
+import { scalarText, stringText } from './stringify.js';
 import { isContainer, type Json, type JsonArray, type JsonObject, type Owner } from './values.js';
 
 /** Characters of text that a cell holds. Part of the rules: all replicas must part values alike. */

@@ -5,7 +5,7 @@
  * gives nothing.
  */
 import { call, type Load, type Result, Several } from './functions.js';
-import type { Expression, Query, Sign } from './path-syntax.js';
+import type { Expression, Query, Sign } from './path-parser.js';
 import { isInt64, isNumeric, type Json } from './values.js';
 
 /** The document, as seen from the element that a filter looks at. */

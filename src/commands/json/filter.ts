@@ -15,7 +15,7 @@ import {
   Several,
   valuesOf,
 } from './functions.js';
-import type { Condition, Expression, Operator } from './path-syntax.js';
+import type { Condition, Expression, Operator } from './path-parser.js';
 import { isContainer, isNumeric, isSame, type Json } from './values.js';
 
 export function holds(condition: Condition, scope: Scope): boolean {

@@ -4,7 +4,7 @@
  * Redis keeps such numbers in their type, and prints the fewest digits that tell them apart in it. Here they are the doubles of those digits,
  * so clients read the same text.
  */
-import { CommandError } from '../command.js';
+import { CommandError } from '../core/command-spec.js';
 import { binaryExponent } from './power.js';
 import { childrenOf, isArray, isContainer, type Json } from './values.js';
 

@@ -1,5 +1,5 @@
 /** The commands on JSON documents. */
-import type { CommandRow } from '../command.js';
+import type { CommandRow } from '../core/command-spec.js';
 import { jsonArrayRows } from './array-commands.js';
 import { documentRows } from './document-commands.js';
 import { jsonReadRows } from './read-commands.js';

@@ -2,11 +2,12 @@
  * JSON merge patches (RFC 7396): members of the patch take the place of those in the value, null takes them away, and objects on both sides
  * are merged in turn. Anything else replaces the value whole.
  */
-import { levelOf, putAt, removeNodes, replaceNode } from './change.js';
+
 import type { JsonDocument } from './document.js';
+import { levelOf, putAt, removeNodes, replaceNode } from './edit.js';
 import { DEPTH_MAX } from './parse.js';
 import { type Node, nodesAt } from './path.js';
-import type { Path } from './path-syntax.js';
+import type { Path } from './path-parser.js';
 import { copyOf, depthOf, isObject, type Json, type JsonObject, PlainObject } from './values.js';
 
 /** False where there was no place, or the result would be too deep. */

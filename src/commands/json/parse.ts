@@ -4,7 +4,7 @@
  * Integers that fit 64 bits, with a sign or without, stay exact; larger ones, and whatever has a point or an exponent, become doubles. Of
  * two members with one name the last counts.
  */
-import { CommandError } from '../command.js';
+import { CommandError } from '../core/command-spec.js';
 import { type Json, type Owner, PlainArray, PlainObject } from './values.js';
 
 /** Arrays and objects that may lie in each other, counted over the whole document. */

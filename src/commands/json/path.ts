@@ -6,7 +6,7 @@ import type { JsonDocument } from './document.js';
 import { evaluate, type Scope } from './expression.js';
 import { holds } from './filter.js';
 import { valuesOf } from './functions.js';
-import type { Path, Projection, Selector, Step } from './path-syntax.js';
+import type { Path, Projection, Selector, Step } from './path-parser.js';
 import { isArray, isContainer, isObject, type Json } from './values.js';
 
 /** A value, and where it stands. */

@@ -14,13 +14,13 @@ import {
   simple,
 } from '../../resp/reply.js';
 import type { View } from '../../slot/model/txn.js';
-import { INT64_MAX, isWord } from '../arguments.js';
-import { type Args, CommandError, type ReadRow } from '../command.js';
-import { syntaxError, wrongArity } from '../errors.js';
-import { keyAt, keys, keysBetween, READ_KEY } from '../key-specs.js';
-import { followsRedis74 } from '../levels.js';
-import { helpReply } from '../text.js';
-import { traits } from '../traits.js';
+import { INT64_MAX, isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadRow } from '../core/command-spec.js';
+import { syntaxError, wrongArity } from '../core/errors.js';
+import { followsRedis74 } from '../core/feature-levels.js';
+import { keyAt, keys, keysBetween, READ_KEY } from '../core/key-specs.js';
+import { helpReply } from '../core/text-replies.js';
 import {
   DOCUMENT,
   documentAt,
@@ -30,12 +30,12 @@ import {
   pathArgument,
   READS_PATH,
   showEach,
-} from './answers.js';
+} from './command-helpers.js';
 import { type JsonDocument, openDocument } from './document.js';
 import { textOf } from './parse.js';
 import { nodesAt, projected } from './path.js';
-import { type Path, type Projection, parsePath, parseProjection } from './path-syntax.js';
-import { doubleText, jsonText, NO_SPACING, type Spacing } from './text.js';
+import { type Path, type Projection, parsePath, parseProjection } from './path-parser.js';
+import { doubleText, jsonText, NO_SPACING, type Spacing } from './stringify.js';
 import { isArray, isContainer, isObject, type Json, PlainArray, PlainObject, typeOfValue } from './values.js';
 
 export type Format = 'string' | 'expand' | 'expand1';

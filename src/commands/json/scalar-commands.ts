@@ -5,20 +5,20 @@
  * which is the same on every machine.
  */
 import { array, bulk, either, error, integer, NULL } from '../../resp/reply.js';
-import { type Args, CommandError, type WriteRow } from '../command.js';
-import { wrongArity } from '../errors.js';
-import { UPDATE_KEY } from '../key-specs.js';
-import { followsRedis74 } from '../levels.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type WriteRow } from '../core/command-spec.js';
+import { wrongArity } from '../core/errors.js';
+import { followsRedis74 } from '../core/feature-levels.js';
+import { UPDATE_KEY } from '../core/key-specs.js';
 import { checkValueLength } from '../strings/value.js';
-import { traits } from '../traits.js';
-import { changeEach, documentToChange, missingPath, pathArgument } from './answers.js';
-import { replaceNode } from './change.js';
+import { changeEach, documentToChange, missingPath, pathArgument } from './command-helpers.js';
 import { weightOfText } from './document-commands.js';
+import { replaceNode } from './edit.js';
 import { parseArgument } from './parse.js';
 import { nodesAt } from './path.js';
 import { power } from './power.js';
 import { numberReply } from './read-commands.js';
-import { scalarText } from './text.js';
+import { scalarText } from './stringify.js';
 import { isInt64, isNumeric, type Numeric } from './values.js';
 
 interface Arithmetic {

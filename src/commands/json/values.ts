@@ -7,7 +7,7 @@
  * Arrays and objects are read and changed through two interfaces. Small ones are plain (this file); large ones lie in rows of their key
  * (document.ts).
  */
-import { INT64_MAX, INT64_MIN } from '../arguments.js';
+import { INT64_MAX, INT64_MIN } from '../core/arguments.js';
 
 export type Json = null | boolean | bigint | number | string | JsonArray | JsonObject;
 

@@ -6,12 +6,12 @@
 import { listOf } from '../../resp/packer.js';
 import { array, bulk, integer, NULL, NULL_ARRAY, OK, type Reply } from '../../resp/reply.js';
 import type { EditableItems, Items, Txn, View } from '../../slot/model/txn.js';
-import { indexArgument, isWord } from '../arguments.js';
-import { countArgument, isThere, mapped, rankRange, within } from '../collection.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../command.js';
-import { syntaxError, wrongArity } from '../errors.js';
-import { DELETE_KEY, INSERT_KEY, READ_KEY, SEEN_KEY, TAKE_KEY, UPDATE_KEY } from '../key-specs.js';
-import { traits } from '../traits.js';
+import { countArgument, isThere, mapped, rankRange, within } from '../collections/collection.js';
+import { indexArgument, isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { syntaxError, wrongArity } from '../core/errors.js';
+import { DELETE_KEY, INSERT_KEY, READ_KEY, SEEN_KEY, TAKE_KEY, UPDATE_KEY } from '../core/key-specs.js';
 
 const READ = { group: 'list', ...traits('list', ['readonly']), keys: READ_KEY } as const;
 const WRITE = { group: 'list', ...traits('list', ['write']), keys: DELETE_KEY } as const;

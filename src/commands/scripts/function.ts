@@ -1,12 +1,12 @@
 /** FCALL, and FUNCTION, which keeps the libraries of a table. */
 import { array, bulk, error, integer, map, NULL, OK, type Reply } from '../../resp/reply.js';
 import type { View } from '../../slot/model/txn.js';
-import { isWord } from '../arguments.js';
-import { type Args, CommandError, type LocalRow, type ReadRow, type WriteRow } from '../command.js';
-import { FUNCTION_NOT_FOUND, quoted, SYNTAX_ERROR } from '../errors.js';
-import { globMatches } from '../glob.js';
-import { helpReply } from '../text.js';
-import { traits } from '../traits.js';
+import { isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type LocalRow, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { FUNCTION_NOT_FOUND, quoted, SYNTAX_ERROR } from '../core/errors.js';
+import { helpReply } from '../core/text-replies.js';
+import { globMatches } from '../util/glob.js';
 import {
   functionNamed,
   joined,
@@ -16,7 +16,7 @@ import {
   payloadOf,
   readLibraries,
   withCode,
-} from './function-set.js';
+} from './function-libraries.js';
 import { checkFlushMode, checkKeyCount, nothingToKill, READS, scriptInput, WRITES } from './script.js';
 import type { LibraryFunction, ScriptEngine, ScriptPlace } from './script-engine.js';
 import { SCRIPT_FLAGS } from './script-engine.js';

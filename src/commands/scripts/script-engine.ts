@@ -3,7 +3,7 @@
  */
 import type { Reply } from '../../resp/reply.js';
 import type { ReadContext, Txn, View, WriteContext } from '../../slot/model/txn.js';
-import type { Args } from '../key-specs.js';
+import type { Args } from '../core/key-specs.js';
 
 /** What a script or a function may say of itself. */
 export const SCRIPT_FLAGS = [

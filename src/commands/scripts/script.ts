@@ -7,12 +7,12 @@
  */
 import { array, bulk, error, integer, OK, type Reply } from '../../resp/reply.js';
 import type { View } from '../../slot/model/txn.js';
-import { integerArgument, isWord } from '../arguments.js';
-import { type Args, CommandError, type LocalRow, type ReadRow, type WriteRow } from '../command.js';
-import { NO_SCRIPT, SYNTAX_ERROR } from '../errors.js';
-import { countedKeys, keys } from '../key-specs.js';
-import { helpReply } from '../text.js';
-import { traits } from '../traits.js';
+import { integerArgument, isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type LocalRow, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { NO_SCRIPT, SYNTAX_ERROR } from '../core/errors.js';
+import { countedKeys, keys } from '../core/key-specs.js';
+import { helpReply } from '../core/text-replies.js';
 import type { ScriptFlag, ScriptInput } from './script-engine.js';
 import { scriptHead } from './shebang.js';
 

@@ -1,5 +1,5 @@
 /** The first line of a script or a library that says what it is: `#!lua flags=no-writes,allow-stale`, `#!lua name=mylib`. */
-import { CommandError } from '../command.js';
+import { CommandError } from '../core/command-spec.js';
 import { SCRIPT_FLAGS, type ScriptFlag } from './script-engine.js';
 
 export interface Shebang {

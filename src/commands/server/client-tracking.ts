@@ -2,10 +2,10 @@
  * CLIENT TRACKING and what belongs to it: clients that keep copies of what they read are told when those are old.
  */
 import { array, bulk, error, integer, map, OK, type Reply } from '../../resp/reply.js';
-import { integerArgument, isWord } from '../arguments.js';
-import { type Args, CommandError, type LocalRow } from '../command.js';
-import { NOT_AN_INTEGER, quoted, SYNTAX_ERROR, syntaxError } from '../errors.js';
-import { CONNECTION_FLAGS, traits } from '../traits.js';
+import { integerArgument, isWord } from '../core/arguments.js';
+import { CONNECTION_FLAGS, traits } from '../core/command-flags.js';
+import { type Args, CommandError, type LocalRow } from '../core/command-spec.js';
+import { NOT_AN_INTEGER, quoted, SYNTAX_ERROR, syntaxError } from '../core/errors.js';
 import type { Session, TrackingOptions, TrackingState } from './session.js';
 
 const PLAIN = traits('connection', CONNECTION_FLAGS);

@@ -1,8 +1,8 @@
 /** CLIENT UNBLOCK: ends the wait of another client, as if its time were over or with an error. */
 import { error, integer, type Reply } from '../../resp/reply.js';
-import { integerArgument, isWord } from '../arguments.js';
-import type { Args, LocalRow } from '../command.js';
-import { CONNECTION_FLAGS, traits } from '../traits.js';
+import { integerArgument, isWord } from '../core/arguments.js';
+import { CONNECTION_FLAGS, traits } from '../core/command-flags.js';
+import type { Args, LocalRow } from '../core/command-spec.js';
 import type { Session } from './session.js';
 
 export const unblock = {

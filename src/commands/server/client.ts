@@ -1,14 +1,14 @@
 /**
- * CLIENT: what the connection says of itself; of others see client-others.ts. NO-EVICT and NO-TOUCH are accepted because their promise
+ * CLIENT: what the connection says of itself; of others see client-admin.ts. NO-EVICT and NO-TOUCH are accepted because their promise
  * holds anyway: nothing is evicted, and reads leave no mark on keys.
  */
 import { bulk, error, integer, NULL, OK, type Reply } from '../../resp/reply.js';
-import { isWord } from '../arguments.js';
-import { type Args, CommandError, type LocalRow } from '../command.js';
-import { quoted, SYNTAX_ERROR } from '../errors.js';
-import { helpReply, textReply } from '../text.js';
-import { CONNECTION_FLAGS, traits } from '../traits.js';
-import { othersRows } from './client-others.js';
+import { isWord } from '../core/arguments.js';
+import { CONNECTION_FLAGS, traits } from '../core/command-flags.js';
+import { type Args, CommandError, type LocalRow } from '../core/command-spec.js';
+import { quoted, SYNTAX_ERROR } from '../core/errors.js';
+import { helpReply, textReply } from '../core/text-replies.js';
+import { othersRows } from './client-admin.js';
 import { trackingRows } from './client-tracking.js';
 import { unblock } from './client-unblock.js';
 import type { Session } from './session.js';

@@ -10,14 +10,15 @@
  * answer for a sign of one. SLOTS answers there, too, for those who know that it is a cluster and come in by that port.
  * Left out: what changes a cluster (placement does that) and READONLY's effect (the session's).
  */
-import { pushAll } from '../../lists.js';
+
 import { array, bulk, error, integer, map, OK, type Reply } from '../../resp/reply.js';
-import { HASH_SLOTS, hash14 } from '../../slot/model/hash.js';
-import { integerArgument } from '../arguments.js';
-import { CommandError, type LocalRow, type RowBase } from '../command.js';
-import { SYNTAX_ERROR } from '../errors.js';
-import { helpReply, textReply } from '../text.js';
-import { traits } from '../traits.js';
+import { HASH_SLOTS, hash14 } from '../../slot/model/hash-slot.js';
+import { pushAll } from '../../util/lists.js';
+import { integerArgument } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { CommandError, type LocalRow, type RowBase } from '../core/command-spec.js';
+import { SYNTAX_ERROR } from '../core/errors.js';
+import { helpReply, textReply } from '../core/text-replies.js';
 import type { ClusterNodeView, ClusterRangeView, TableView } from './session.js';
 import { slotStats } from './slot-stats.js';
 

@@ -5,12 +5,12 @@
  * the operator's, and isn't written to. RESETSTAT lets INFO's counters begin anew; metrics never go backwards.
  */
 import { bulk, error, map, OK, type Reply } from '../../resp/reply.js';
-import type { Args, LocalRow } from '../command.js';
-import { SYNTAX_ERROR } from '../errors.js';
-import { globMatches } from '../glob.js';
-import { forOperators } from '../operators.js';
-import { helpReply } from '../text.js';
-import { CONNECTION_FLAGS, traits } from '../traits.js';
+import { CONNECTION_FLAGS, traits } from '../core/command-flags.js';
+import type { Args, LocalRow } from '../core/command-spec.js';
+import { SYNTAX_ERROR } from '../core/errors.js';
+import { forOperators } from '../core/operator-only.js';
+import { helpReply } from '../core/text-replies.js';
+import { globMatches } from '../util/glob.js';
 import type { Session } from './session.js';
 
 const ADMIN = traits([], ['admin', ...CONNECTION_FLAGS]);

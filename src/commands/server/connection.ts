@@ -5,10 +5,10 @@
  * The user of AUTH names a table (`default` is table 0); what a password opens is the session's to know.
  */
 import { array, bulk, error, integer, map, OK, type Reply, simple } from '../../resp/reply.js';
-import { integerArgument, isWord } from '../arguments.js';
-import { type Args, CommandError, type LocalRow } from '../command.js';
-import { quoted, SYNTAX_ERROR, wrongArity } from '../errors.js';
-import { CONNECTION_FLAGS, traits } from '../traits.js';
+import { integerArgument, isWord } from '../core/arguments.js';
+import { CONNECTION_FLAGS, traits } from '../core/command-flags.js';
+import { type Args, CommandError, type LocalRow } from '../core/command-spec.js';
+import { quoted, SYNTAX_ERROR, wrongArity } from '../core/errors.js';
 import { clientName } from './client.js';
 import { moduleList } from './module.js';
 import type { Session } from './session.js';

@@ -1,14 +1,14 @@
 /** What DEBUG asks of keys, and fills a database with: reads and writes as any client could send them, through the slots' leaders. */
 
-import { words } from '../../bytes.js';
-import { pushAll } from '../../lists.js';
 import { bulk, error, OK, type Reply, simple } from '../../resp/reply.js';
-import { HASH_SLOTS } from '../../slot/model/hash.js';
-import { parseInteger } from '../arguments.js';
-import { type Args, CommandError } from '../command.js';
-import { NOT_AN_INTEGER } from '../errors.js';
-import { Digest, numberOf } from '../value-digest.js';
+import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
+import { words } from '../../util/bytes.js';
+import { pushAll } from '../../util/lists.js';
+import { parseInteger } from '../core/arguments.js';
+import { type Args, CommandError } from '../core/command-spec.js';
+import { NOT_AN_INTEGER } from '../core/errors.js';
 import type { DebugCommand, Session, TableView } from './session.js';
+import { Digest, numberOf } from './value-digest.js';
 
 /** Requests under way at once. */
 const ASKED_TOGETHER = 100;

@@ -6,12 +6,12 @@
  * What Redis has for its own internals, its replication and its crashes is answered as a subcommand that isn't known.
  */
 import { array, bulk, error, integer, map, NULL, OK, type Reply } from '../../resp/reply.js';
-import { parseInteger } from '../arguments.js';
-import { type Args, CommandError, type LocalRow } from '../command.js';
-import { NOT_A_FLOAT, wrongSubcommandUse } from '../errors.js';
-import { globMatches } from '../glob.js';
-import { helpReply } from '../text.js';
-import { CONNECTION_FLAGS, traits } from '../traits.js';
+import { parseInteger } from '../core/arguments.js';
+import { CONNECTION_FLAGS, traits } from '../core/command-flags.js';
+import { type Args, CommandError, type LocalRow } from '../core/command-spec.js';
+import { NOT_A_FLOAT, wrongSubcommandUse } from '../core/errors.js';
+import { helpReply } from '../core/text-replies.js';
+import { globMatches } from '../util/glob.js';
 import { debugDataCommands } from './debug-data.js';
 import type { DebugCommand, Session } from './session.js';
 

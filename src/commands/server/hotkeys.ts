@@ -3,14 +3,14 @@
  * asked node by node; the answer is a list of one map, that the nodes' answers can be put together.
  */
 import { array, bulk, error, integer, map, NULL, OK, type Reply } from '../../resp/reply.js';
-import { HASH_SLOTS } from '../../slot/model/hash.js';
-import { isWord, parseInteger } from '../arguments.js';
-import { type Args, CommandError, type LocalRow } from '../command.js';
-import { syntaxError, wrongSubcommandUse } from '../errors.js';
-import { forOperators } from '../operators.js';
-import { helpReply } from '../text.js';
-import { traits } from '../traits.js';
-import type { HotKeysOptions, HotKeysReport } from './inside.js';
+import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
+import { isWord, parseInteger } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type LocalRow } from '../core/command-spec.js';
+import { syntaxError, wrongSubcommandUse } from '../core/errors.js';
+import { forOperators } from '../core/operator-only.js';
+import { helpReply } from '../core/text-replies.js';
+import type { HotKeysOptions, HotKeysReport } from './node-admin.js';
 import type { Session } from './session.js';
 
 const SHARED = { since: '8.6.0', group: 'server', ...traits([], ['admin', 'noscript']) } as const;

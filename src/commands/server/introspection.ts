@@ -5,14 +5,20 @@
  * (rows don't describe their syntax).
  */
 import { array, bulk, integer, map, NULL, type Reply, simple } from '../../resp/reply.js';
-import { isWord } from '../arguments.js';
-import { type Args, CommandError, type CommandRow, type LocalRow, type RowBase } from '../command.js';
-import { syntaxError } from '../errors.js';
-import { globMatches } from '../glob.js';
-import { type KeyPlace, type KeySpec, placesBySpecs } from '../key-specs.js';
-import type { Catalogue } from '../lookup.js';
-import { helpReply } from '../text.js';
-import { traits } from '../traits.js';
+import { isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import type { Catalogue } from '../core/command-registry.js';
+import {
+  type Args,
+  CommandError,
+  type CommandRow,
+  type LocalRow,
+  type RowBase,
+} from '../core/command-spec.js';
+import { syntaxError } from '../core/errors.js';
+import { type KeyPlace, type KeySpec, placesBySpecs } from '../core/key-specs.js';
+import { helpReply } from '../core/text-replies.js';
+import { globMatches } from '../util/glob.js';
 
 const SHARED = { group: 'server', ...traits('connection', ['loading', 'stale']) } as const;
 const PER_COMMAND = 'O(N) where N is the number of commands to look up';

@@ -1,8 +1,8 @@
 /**
  * Latency spikes drawn in characters: a column a spike, as high as it was long, and below it how long ago that was, read downwards.
  */
-import { maxOf, minOf } from '../../lists.js';
-import type { SpikeSeries } from './inside.js';
+import { maxOf, minOf } from '../../util/lists.js';
+import type { SpikeSeries } from './node-admin.js';
 
 const COLUMNS_MAX = 80;
 const ROWS = 4;

@@ -4,13 +4,13 @@
  * Spikes are those beyond `latency-monitor-threshold`, in classes: `command`, and `fast-command` for those that Redis calls fast.
  */
 import { array, bulk, error, integer, map, type Reply } from '../../resp/reply.js';
-import { type Args, CommandError, type LocalRow } from '../command.js';
-import { wrongSubcommandUse } from '../errors.js';
-import { forOperators } from '../operators.js';
-import { helpReply, textReply } from '../text.js';
-import { CONNECTION_FLAGS, traits } from '../traits.js';
-import type { Spike, SpikeSeries } from './inside.js';
+import { CONNECTION_FLAGS, traits } from '../core/command-flags.js';
+import { type Args, CommandError, type LocalRow } from '../core/command-spec.js';
+import { wrongSubcommandUse } from '../core/errors.js';
+import { forOperators } from '../core/operator-only.js';
+import { helpReply, textReply } from '../core/text-replies.js';
 import { latencyGraph } from './latency-graph.js';
+import type { Spike, SpikeSeries } from './node-admin.js';
 import type { Session } from './session.js';
 
 const ADMIN = { group: 'server', ...traits([], ['admin', ...CONNECTION_FLAGS]) } as const;

@@ -2,9 +2,9 @@
  * MEMORY DOCTOR, STATS and PURGE: what the node's process has, by the figures of its INFO.
  */
 import { bulk, integer, map, OK, type Reply } from '../../resp/reply.js';
-import type { LocalRow } from '../command.js';
-import { textReply } from '../text.js';
-import { traits } from '../traits.js';
+import { traits } from '../core/command-flags.js';
+import type { LocalRow } from '../core/command-spec.js';
+import { textReply } from '../core/text-replies.js';
 import type { Session } from './session.js';
 
 const SHARED = { group: 'server', since: '4.0.0', complexity: 'O(1)', arity: 2, ...traits([], []) } as const;

@@ -3,10 +3,10 @@
  * these as built in. No other module can be loaded. Clients see no replicas.
  */
 import { array, bulk, error, integer, map, type Reply } from '../../resp/reply.js';
-import type { LocalRow } from '../command.js';
-import { wrongSubcommandUse } from '../errors.js';
-import { helpReply } from '../text.js';
-import { traits } from '../traits.js';
+import { traits } from '../core/command-flags.js';
+import type { LocalRow } from '../core/command-spec.js';
+import { wrongSubcommandUse } from '../core/errors.js';
+import { helpReply } from '../core/text-replies.js';
 
 /** What Redis answers while `enable-module-command` is off, as it is by default. */
 const NOT_ALLOWED = error(

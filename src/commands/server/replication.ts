@@ -3,10 +3,10 @@
  * there is no one history of a table that they could follow.
  */
 import { error, OK } from '../../resp/reply.js';
-import { isWord } from '../arguments.js';
-import type { LocalRow } from '../command.js';
-import { SYNTAX_ERROR } from '../errors.js';
-import { traits } from '../traits.js';
+import { isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import type { LocalRow } from '../core/command-spec.js';
+import { SYNTAX_ERROR } from '../core/errors.js';
 
 const COPY = {
   group: 'server',

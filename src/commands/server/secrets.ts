@@ -1,8 +1,8 @@
 /**
  * A command as others may see it: passwords are left out wherever it is kept or shown (SLOWLOG, MONITOR).
  */
-import { isWord } from '../arguments.js';
-import type { Args } from '../command.js';
+import { isWord } from '../core/arguments.js';
+import type { Args } from '../core/command-spec.js';
 
 const REDACTED = Buffer.from('(redacted)');
 

@@ -4,9 +4,9 @@
  * The figures come from the node; here is only Redis' layout and its way of choosing sections.
  */
 import { array, bulk, type Reply } from '../../resp/reply.js';
-import type { Args, LocalRow } from '../command.js';
-import { textReply } from '../text.js';
-import { traits } from '../traits.js';
+import { traits } from '../core/command-flags.js';
+import type { Args, LocalRow } from '../core/command-spec.js';
+import { textReply } from '../core/text-replies.js';
 import type { Session } from './session.js';
 
 const EVERYTHING = ['all', 'everything'];

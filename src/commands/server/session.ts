@@ -3,8 +3,8 @@
  * here so that `commands/` needs to know neither sockets nor the cluster.
  */
 import type { Reply } from '../../resp/reply.js';
-import type { Args } from '../key-specs.js';
-import type { NodeInside, Standing } from './inside.js';
+import type { Args } from '../core/key-specs.js';
+import type { NodeInside, Standing } from './node-admin.js';
 
 /** Namespaces of their own, each the same for all databases. */
 /** `prefix`: of keys whose changes are listened to. */

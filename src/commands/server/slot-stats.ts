@@ -3,11 +3,11 @@
  * `cluster-slot-stats-enabled` is on, and left out otherwise, as in Redis and Valkey.
  */
 import { array, bulk, integer, map, type Reply } from '../../resp/reply.js';
-import { HASH_SLOTS } from '../../slot/model/hash.js';
-import { isWord, parseInteger } from '../arguments.js';
-import { type Args, CommandError } from '../command.js';
-import { syntaxError, wrongSubcommandUse } from '../errors.js';
-import type { HashSlotCost } from './inside.js';
+import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
+import { isWord, parseInteger } from '../core/arguments.js';
+import { type Args, CommandError } from '../core/command-spec.js';
+import { syntaxError, wrongSubcommandUse } from '../core/errors.js';
+import type { HashSlotCost } from './node-admin.js';
 import type { Session, TableView } from './session.js';
 
 const METRICS: Readonly<Record<string, keyof HashSlotCost>> = {

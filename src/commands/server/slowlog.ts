@@ -1,12 +1,12 @@
 /** SLOWLOG: the commands that took long on their way through this node. Each node has its own. */
 import { array, bulk, error, integer, OK, type Reply } from '../../resp/reply.js';
-import { parseInteger } from '../arguments.js';
-import { type Args, CommandError, type LocalRow } from '../command.js';
-import { wrongSubcommandUse } from '../errors.js';
-import { forOperators } from '../operators.js';
-import { helpReply } from '../text.js';
-import { traits } from '../traits.js';
-import type { SlowCall } from './inside.js';
+import { parseInteger } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type LocalRow } from '../core/command-spec.js';
+import { wrongSubcommandUse } from '../core/errors.js';
+import { forOperators } from '../core/operator-only.js';
+import { helpReply } from '../core/text-replies.js';
+import type { SlowCall } from './node-admin.js';
 import type { Session } from './session.js';
 
 const ADMIN = { group: 'server', ...traits([], ['admin', 'loading', 'stale']) } as const;

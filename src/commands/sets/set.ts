@@ -14,12 +14,12 @@ import {
   picksArgument,
   WALKED_NOTHING,
   walk,
-} from '../collection.js';
-import type { Args, ReadRow, WriteRow } from '../command.js';
-import { syntaxError } from '../errors.js';
-import { DELETE_KEY, INSERT_KEY, READ_KEY, SEEN_KEY, TAKE_KEY } from '../key-specs.js';
-import { scanCursor } from '../scan.js';
-import { traits } from '../traits.js';
+} from '../collections/collection.js';
+import { traits } from '../core/command-flags.js';
+import type { Args, ReadRow, WriteRow } from '../core/command-spec.js';
+import { syntaxError } from '../core/errors.js';
+import { DELETE_KEY, INSERT_KEY, READ_KEY, SEEN_KEY, TAKE_KEY } from '../core/key-specs.js';
+import { scanCursor } from '../keys/scan.js';
 
 const READ = { group: 'set', ...traits('set', ['readonly']), keys: READ_KEY } as const;
 const FAST_READ = { group: 'set', ...traits('set', ['readonly', 'fast']), keys: READ_KEY } as const;

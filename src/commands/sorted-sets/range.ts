@@ -5,15 +5,21 @@
  */
 import { entriesOf, listOf } from '../../resp/packer.js';
 import { array, bulk, EMPTY_ARRAY, integer, NULL, NULL_ARRAY, type Reply } from '../../resp/reply.js';
-import { scoreOfSortKey } from '../../slot/model/keys.js';
+import { scoreOfSortKey } from '../../slot/model/key-encoding.js';
 import type { View } from '../../slot/model/txn.js';
-import { indexArgument, isWord } from '../arguments.js';
-import { mapped, type RankRange, rankRange, within } from '../collection.js';
-import { type Args, CommandError, type CommandRow, type ReadRow, type WriteRow } from '../command.js';
-import { SYNTAX_ERROR, syntaxError } from '../errors.js';
-import { keyAt, keys, READ_KEY } from '../key-specs.js';
-import { storeSorted } from '../store.js';
-import { traits } from '../traits.js';
+import { mapped, type RankRange, rankRange, within } from '../collections/collection.js';
+import { storeSorted } from '../collections/store-result.js';
+import { indexArgument, isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import {
+  type Args,
+  CommandError,
+  type CommandRow,
+  type ReadRow,
+  type WriteRow,
+} from '../core/command-spec.js';
+import { SYNTAX_ERROR, syntaxError } from '../core/errors.js';
+import { keyAt, keys, READ_KEY } from '../core/key-specs.js';
 import { type Bounds, lexBounds, scoreBounds, scoredOf } from './score.js';
 import { memberAndScore, sortedAt } from './sorted-set.js';
 import { scoreReply } from './zadd.js';

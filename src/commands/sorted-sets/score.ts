@@ -4,11 +4,11 @@
  * A score is a double: decimal, hexadecimal or infinite, never NaN. A bound may be exclusive, `(1.5`; a bound between members is
  * `[m`, `(m`, `-` or `+`. A bound is turned into the key from which on the pairs of a sorted set are beyond it.
  */
-import { scoreOfSortKey, sortKeyOf } from '../../slot/model/keys.js';
+import { scoreOfSortKey, sortKeyOf } from '../../slot/model/key-encoding.js';
 import type { Ordered } from '../../slot/model/txn.js';
-import type { RankRange } from '../collection.js';
-import { CommandError } from '../command.js';
-import { NOT_A_FLOAT } from '../errors.js';
+import type { RankRange } from '../collections/collection.js';
+import { CommandError } from '../core/command-spec.js';
+import { NOT_A_FLOAT } from '../core/errors.js';
 
 const DECIMAL = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i;
 const HEXADECIMAL = /^([+-]?)0x([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?$/i;

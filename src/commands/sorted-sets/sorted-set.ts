@@ -5,9 +5,8 @@
  */
 import { formatDouble } from '../../resp/number.js';
 import { array, bulk, EMPTY_ARRAY, integer, pairs, type Reply } from '../../resp/reply.js';
-import { scoreOfSortKey } from '../../slot/model/keys.js';
+import { scoreOfSortKey } from '../../slot/model/key-encoding.js';
 import type { Sorted, Txn, View } from '../../slot/model/txn.js';
-import { indexArgument } from '../arguments.js';
 import {
   countArgument,
   isThere,
@@ -18,12 +17,13 @@ import {
   WALKED_NOTHING,
   walk,
   within,
-} from '../collection.js';
-import type { Args, CommandRow, ReadRow, WriteRow } from '../command.js';
-import { syntaxError } from '../errors.js';
-import { DELETE_KEY, READ_KEY, SEEN_KEY, TAKE_KEY } from '../key-specs.js';
-import { scanCursor } from '../scan.js';
-import { traits } from '../traits.js';
+} from '../collections/collection.js';
+import { indexArgument } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import type { Args, CommandRow, ReadRow, WriteRow } from '../core/command-spec.js';
+import { syntaxError } from '../core/errors.js';
+import { DELETE_KEY, READ_KEY, SEEN_KEY, TAKE_KEY } from '../core/key-specs.js';
+import { scanCursor } from '../keys/scan.js';
 import { type Bounds, lexBounds, scoreBounds, scoredOf } from './score.js';
 import { scoreReply } from './zadd.js';
 

@@ -2,14 +2,14 @@
  * ZADD and ZINCRBY: options, and what becomes of each member's score.
  */
 import { integer, NULL, type Reply } from '../../resp/reply.js';
-import { scoreOfSortKey, sortKeyOf } from '../../slot/model/keys.js';
+import { scoreOfSortKey, sortKeyOf } from '../../slot/model/key-encoding.js';
 import type { EditableSorted, Pair, Txn } from '../../slot/model/txn.js';
-import { isWord } from '../arguments.js';
-import { isThere } from '../collection.js';
-import { type Args, CommandError, type WriteRow } from '../command.js';
-import { syntaxError } from '../errors.js';
-import { CHANGE_KEY, UPDATE_KEY } from '../key-specs.js';
-import { traits } from '../traits.js';
+import { isThere } from '../collections/collection.js';
+import { isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type WriteRow } from '../core/command-spec.js';
+import { syntaxError } from '../core/errors.js';
+import { CHANGE_KEY, UPDATE_KEY } from '../core/key-specs.js';
 import { addScores, type Scored, scoreArgument } from './score.js';
 
 const TRAITS = {

@@ -6,12 +6,12 @@
 import { CLUSTER_CLOCK_LEVEL } from '../../cluster/features.js';
 import { array, bulk, type Reply } from '../../resp/reply.js';
 import type { EditableStream, Txn, WriteContext } from '../../slot/model/txn.js';
-import { type Integer, integerArgument, isWord } from '../arguments.js';
-import { isThere, within } from '../collection.js';
-import { type Args, CommandError, type WriteRow } from '../command.js';
-import { quoted, syntaxError } from '../errors.js';
-import { DELETE_KEY, UPDATE_KEY } from '../key-specs.js';
-import { traits } from '../traits.js';
+import { isThere, within } from '../collections/collection.js';
+import { type Integer, integerArgument, isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type WriteRow } from '../core/command-spec.js';
+import { quoted, syntaxError } from '../core/errors.js';
+import { DELETE_KEY, UPDATE_KEY } from '../core/key-specs.js';
 import {
   consumerAt,
   consumerRow,
@@ -26,7 +26,7 @@ import {
   tellIfNew,
 } from './group-rows.js';
 import { ID_MAX, idArgument, idText, parseId, type StreamId, startArgument } from './id.js';
-import { entryKey, entryReply, idOfRow } from './rows.js';
+import { entryKey, entryReply, idOfRow } from './storage-format.js';
 
 export function noGroup(key: Buffer, group: Buffer): CommandError {
   return new CommandError(`NOGROUP No such key '${quoted(key)}' or consumer group '${quoted(group)}'`);

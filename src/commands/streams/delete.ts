@@ -8,15 +8,15 @@
 
 import { array, integer, type Reply } from '../../resp/reply.js';
 import type { Txn } from '../../slot/model/txn.js';
-import { integerArgument, isWord } from '../arguments.js';
-import { isThere } from '../collection.js';
-import { type Args, CommandError, type WriteRow } from '../command.js';
-import { syntaxError } from '../errors.js';
-import { DELETE_KEY } from '../key-specs.js';
-import { traits } from '../traits.js';
+import { isThere } from '../collections/collection.js';
+import { integerArgument, isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type WriteRow } from '../core/command-spec.js';
+import { syntaxError } from '../core/errors.js';
+import { DELETE_KEY } from '../core/key-specs.js';
 import { type Group, groupsOf, PendingEdits } from './group-rows.js';
 import { idArgument, type StreamId } from './id.js';
-import { entryKey } from './rows.js';
+import { entryKey } from './storage-format.js';
 import { deleteEntries } from './stream.js';
 import { REFERENCE_MODES, type ReferenceMode } from './trim.js';
 

@@ -12,10 +12,10 @@
  */
 import { STREAMS_8_LEVEL } from '../../cluster/features.js';
 import type { Change, Ordered, Pair, Stream, Txn } from '../../slot/model/txn.js';
-import { INT64_MAX } from '../arguments.js';
-import { within } from '../collection.js';
+import { within } from '../collections/collection.js';
+import { INT64_MAX } from '../core/arguments.js';
 import { ALL_IDS, ID_BYTES, ID_MAX, type IdRange, readId, type StreamId, writeId } from './id.js';
-import { idOfRow, type RowRange } from './rows.js';
+import { idOfRow, type RowRange } from './storage-format.js';
 
 const GROUP = 1;
 const CONSUMER = 2;

@@ -4,13 +4,14 @@
 
 import { error, integer, OK } from '../../resp/reply.js';
 import type { EditableStream, Txn } from '../../slot/model/txn.js';
-import { integerArgument, isWord } from '../arguments.js';
-import { isThere } from '../collection.js';
-import { type Args, CommandError, type LocalRow, type WriteRow } from '../command.js';
-import { quoted, SYNTAX_ERROR } from '../errors.js';
-import { keyAt, keys, UPDATE_KEY } from '../key-specs.js';
-import { helpReply } from '../text.js';
-import { traits } from '../traits.js';
+import { isThere } from '../collections/collection.js';
+import { integerArgument, isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type LocalRow, type WriteRow } from '../core/command-spec.js';
+import { quoted, SYNTAX_ERROR } from '../core/errors.js';
+import { keyAt, keys, UPDATE_KEY } from '../core/key-specs.js';
+import { helpReply } from '../core/text-replies.js';
+import { limitRead } from './group-lag.js';
 import {
   consumerAt,
   consumerKey,
@@ -25,8 +26,7 @@ import {
   UNKNOWN,
 } from './group-rows.js';
 import { edgeArgument, idArgument } from './id.js';
-import { limitRead } from './progress.js';
-import { encodeHead, headOf, idOfRow, NEW_HEAD } from './rows.js';
+import { encodeHead, headOf, idOfRow, NEW_HEAD } from './storage-format.js';
 
 /** What Redis says to a subcommand whose arguments make no sense. */
 export function subcommandError(args: Args): CommandError {

@@ -1,7 +1,7 @@
 /**
  * Ids of stream entries: `milliseconds-sequence`, two numbers of 64 bits, here one of 128, so that they count and compare as numbers do.
  */
-import { CommandError } from '../command.js';
+import { CommandError } from '../core/command-spec.js';
 
 export type StreamId = bigint;
 

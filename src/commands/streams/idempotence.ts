@@ -3,13 +3,13 @@
  */
 import { OK } from '../../resp/reply.js';
 import type { EditableStream, Txn } from '../../slot/model/txn.js';
-import { integerArgument, isWord } from '../arguments.js';
-import { isThere } from '../collection.js';
-import { type Args, CommandError, type WriteRow } from '../command.js';
-import { syntaxError } from '../errors.js';
-import { UPDATE_KEY } from '../key-specs.js';
-import { traits } from '../traits.js';
-import { xxh3 } from '../xxh3.js';
+import { isThere } from '../collections/collection.js';
+import { integerArgument, isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type WriteRow } from '../core/command-spec.js';
+import { syntaxError } from '../core/errors.js';
+import { UPDATE_KEY } from '../core/key-specs.js';
+import { xxh3 } from '../util/xxh3.js';
 import { idArgument } from './id.js';
 import {
   findMessage,
@@ -20,7 +20,7 @@ import {
   rememberMessage,
   setProducerLimits,
 } from './producer-rows.js';
-import { encodeWords, entryKey } from './rows.js';
+import { encodeWords, entryKey } from './storage-format.js';
 
 export interface Idempotence {
   readonly producer: Buffer;

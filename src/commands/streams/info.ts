@@ -6,14 +6,15 @@
 
 import { array, bulk, error, integer, map, NULL, type Reply } from '../../resp/reply.js';
 import type { ReadContext, Stream, View } from '../../slot/model/txn.js';
-import { inInt64, integerArgument, isWord } from '../arguments.js';
-import { within } from '../collection.js';
-import { type Args, CommandError, type LocalRow, type ReadRow } from '../command.js';
-import { SYNTAX_ERROR } from '../errors.js';
-import { keyAt, keys } from '../key-specs.js';
-import { helpReply } from '../text.js';
-import { traits } from '../traits.js';
+import { within } from '../collections/collection.js';
+import { inInt64, integerArgument, isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type LocalRow, type ReadRow } from '../core/command-spec.js';
+import { SYNTAX_ERROR } from '../core/errors.js';
+import { keyAt, keys } from '../core/key-specs.js';
+import { helpReply } from '../core/text-replies.js';
 import { noGroupForKey, subcommandError } from './group.js';
+import { type Extent, extentOf, lagOf } from './group-lag.js';
 import {
   type Consumer,
   consumerCount,
@@ -31,8 +32,7 @@ import {
 } from './group-rows.js';
 import { ALL_IDS, idText, type StreamId } from './id.js';
 import { summarizeProducers } from './producer-rows.js';
-import { type Extent, extentOf, lagOf } from './progress.js';
-import { allEntries, entryReply, streamAt } from './rows.js';
+import { allEntries, entryReply, streamAt } from './storage-format.js';
 
 const SHARED = {
   group: 'stream',

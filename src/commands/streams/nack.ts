@@ -3,15 +3,15 @@
  * at once.
  */
 import { integer } from '../../resp/reply.js';
-import { INT64_MAX, integerArgument, isWord } from '../arguments.js';
-import { type Args, CommandError, type WriteRow } from '../command.js';
-import { quoted } from '../errors.js';
-import { UPDATE_KEY } from '../key-specs.js';
-import { traits } from '../traits.js';
+import { INT64_MAX, integerArgument, isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type WriteRow } from '../core/command-spec.js';
+import { quoted } from '../core/errors.js';
+import { UPDATE_KEY } from '../core/key-specs.js';
 import { noGroup } from './claim.js';
 import { groupAt, PendingEdits, releasedEntry } from './group-rows.js';
 import { idArgument, type StreamId } from './id.js';
-import { entryKey, streamAt } from './rows.js';
+import { entryKey, streamAt } from './storage-format.js';
 
 /** Computes an entry's delivery count after the release. */
 type Recount = (deliveries: bigint) => bigint;

@@ -1,11 +1,11 @@
 /** XPENDING: what a group was given and has not acknowledged, in short or entry by entry. */
 import { array, bulk, integer, NULL, NULL_ARRAY, type Reply } from '../../resp/reply.js';
 import type { Stream } from '../../slot/model/txn.js';
-import { inInt64, integerArgument, isWord } from '../arguments.js';
-import type { Args, ReadRow } from '../command.js';
-import { syntaxError } from '../errors.js';
-import { READ_KEY } from '../key-specs.js';
-import { traits } from '../traits.js';
+import { inInt64, integerArgument, isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import type { Args, ReadRow } from '../core/command-spec.js';
+import { syntaxError } from '../core/errors.js';
+import { READ_KEY } from '../core/key-specs.js';
 import { noGroup } from './claim.js';
 import {
   consumersOf,
@@ -19,7 +19,7 @@ import {
   pendingRange,
 } from './group-rows.js';
 import { type IdRange, idText, rangeArguments } from './id.js';
-import { idOfRow, streamAt } from './rows.js';
+import { idOfRow, streamAt } from './storage-format.js';
 
 const xpending = {
   name: 'xpending',

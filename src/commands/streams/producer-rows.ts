@@ -10,10 +10,10 @@
  * Invariant: every remembered message has all three rows. Its age is the time in its entry id, as in Redis.
  */
 import type { Change, EditableStream, Stream } from '../../slot/model/txn.js';
-import { within } from '../collection.js';
+import { within } from '../collections/collection.js';
 import { countOf, keyOf, rangeUnder } from './group-rows.js';
 import { ID_BYTES, idOf, readId, type StreamId } from './id.js';
-import type { RowRange } from './rows.js';
+import type { RowRange } from './storage-format.js';
 
 const LIMITS = Buffer.of(5);
 const BY_NAME = 6;

@@ -4,12 +4,14 @@
 import { STREAMS_8_LEVEL } from '../../cluster/features.js';
 import { array, bulk, keyed, NULL_ARRAY, type Reply } from '../../resp/reply.js';
 import type { Change, EditableStream, Pair, Txn } from '../../slot/model/txn.js';
-import { isWord } from '../arguments.js';
-import { within } from '../collection.js';
-import { type Args, CommandError, type WriteRow } from '../command.js';
-import { quoted } from '../errors.js';
-import { keys, keysOfStreams } from '../key-specs.js';
-import { traits } from '../traits.js';
+import { within } from '../collections/collection.js';
+import { isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type WriteRow } from '../core/command-spec.js';
+import { quoted } from '../core/errors.js';
+import { keys, keysOfStreams } from '../core/key-specs.js';
+import { groupReadWaits } from './blocking-reads.js';
+import { countRead, extentOf } from './group-lag.js';
 import {
   type Consumer,
   consumerAt,
@@ -23,10 +25,8 @@ import {
   tellIfNew,
 } from './group-rows.js';
 import { ID_MAX, idArgument, idText, type StreamId } from './id.js';
-import { countRead, extentOf } from './progress.js';
 import { type ReadOptions, readOptions } from './read-options.js';
-import { entriesBetween, entryKey, entryReply, idOfRow, streamAt } from './rows.js';
-import { groupReadWaits } from './waits.js';
+import { entriesBetween, entryKey, entryReply, idOfRow, streamAt } from './storage-format.js';
 
 /** `>`, as an id that no entry can follow. */
 const NEW_ENTRIES = ID_MAX;

@@ -1,7 +1,7 @@
 /** What XREAD and XREADGROUP are asked for. */
-import { integerArgument, isWord, timeoutArgument } from '../arguments.js';
-import { type Args, CommandError } from '../command.js';
-import { syntaxError } from '../errors.js';
+import { integerArgument, isWord, timeoutArgument } from '../core/arguments.js';
+import { type Args, CommandError } from '../core/command-spec.js';
+import { syntaxError } from '../core/errors.js';
 
 export interface ReadOptions {
   /** How long to wait for entries where there are none; undefined: not at all. */

@@ -3,15 +3,15 @@
  */
 import { array, bulk, keyed, NULL_ARRAY, type Reply } from '../../resp/reply.js';
 import type { Stream, View } from '../../slot/model/txn.js';
-import { isWord } from '../arguments.js';
-import { within } from '../collection.js';
-import { type Args, CommandError, type ReadRow } from '../command.js';
-import { keys, keysOfStreams } from '../key-specs.js';
-import { traits } from '../traits.js';
+import { within } from '../collections/collection.js';
+import { isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadRow } from '../core/command-spec.js';
+import { keys, keysOfStreams } from '../core/key-specs.js';
+import { readWaits } from './blocking-reads.js';
 import { ID_MAX, idArgument, type StreamId } from './id.js';
 import { readOptions } from './read-options.js';
-import { beforeLastEntry, entriesBetween, entryReply, headOf, streamAt } from './rows.js';
-import { readWaits } from './waits.js';
+import { beforeLastEntry, entriesBetween, entryReply, headOf, streamAt } from './storage-format.js';
 
 const xread = {
   name: 'xread',

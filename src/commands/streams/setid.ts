@@ -1,13 +1,13 @@
 /** XSETID: a stream's counters set by hand, as tools do that copy streams from elsewhere. */
 import { OK } from '../../resp/reply.js';
-import { integerArgument, isWord } from '../arguments.js';
-import { isThere } from '../collection.js';
-import { type Args, CommandError, type WriteRow } from '../command.js';
-import { syntaxError } from '../errors.js';
-import { UPDATE_KEY } from '../key-specs.js';
-import { traits } from '../traits.js';
+import { isThere } from '../collections/collection.js';
+import { integerArgument, isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type WriteRow } from '../core/command-spec.js';
+import { syntaxError } from '../core/errors.js';
+import { UPDATE_KEY } from '../core/key-specs.js';
 import { idArgument, type StreamId } from './id.js';
-import { allEntries, encodeHead, headOf, idOfRow } from './rows.js';
+import { allEntries, encodeHead, headOf, idOfRow } from './storage-format.js';
 
 interface SetIdOptions {
   readonly lastId: StreamId;

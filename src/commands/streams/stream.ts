@@ -7,12 +7,12 @@
 
 import { array, bulk, EMPTY_ARRAY, integer, NULL, NULL_ARRAY, type Reply } from '../../resp/reply.js';
 import type { Txn, View } from '../../slot/model/txn.js';
-import { integerArgument, isWord } from '../arguments.js';
-import { isThere, within } from '../collection.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../command.js';
-import { syntaxError, wrongArity } from '../errors.js';
-import { DELETE_KEY, READ_KEY, SEEN_KEY, UPDATE_KEY } from '../key-specs.js';
-import { traits } from '../traits.js';
+import { isThere, within } from '../collections/collection.js';
+import { integerArgument, isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { syntaxError, wrongArity } from '../core/errors.js';
+import { DELETE_KEY, READ_KEY, SEEN_KEY, UPDATE_KEY } from '../core/key-specs.js';
 import {
   ID_MAX,
   idArgument,
@@ -39,7 +39,7 @@ import {
   idOfRow,
   type RowRange,
   streamAt,
-} from './rows.js';
+} from './storage-format.js';
 import { type Trim, TrimOptions, trimOptions, trimStream } from './trim.js';
 
 const xadd = {

@@ -6,13 +6,13 @@
  */
 
 import type { Change, EditableStream } from '../../slot/model/txn.js';
-import { integerArgument, isWord } from '../arguments.js';
-import { within } from '../collection.js';
-import { type Args, CommandError } from '../command.js';
-import { syntaxError } from '../errors.js';
+import { within } from '../collections/collection.js';
+import { integerArgument, isWord } from '../core/arguments.js';
+import { type Args, CommandError } from '../core/command-spec.js';
+import { syntaxError } from '../core/errors.js';
 import { groupsOf, PendingEdits, pendingRange } from './group-rows.js';
 import { ID_MAX, idArgument, type StreamId } from './id.js';
-import { allEntries, entryKey, firstId, headOf, idOfRow, type RowRange } from './rows.js';
+import { allEntries, entryKey, firstId, headOf, idOfRow, type RowRange } from './storage-format.js';
 
 /**
  * How a deletion treats the groups that have an entry pending: KEEPREF leaves it pending, DELREF removes it from all groups, and ACKED deletes

@@ -4,14 +4,15 @@
  * A field lies in at most nine bytes; these are read and written, whatever the length of the string. Values are computed as big integers,
  * which hold 64 bits exactly.
  */
-import { maxOf } from '../../lists.js';
+
 import { array, integer, NULL, type Reply } from '../../resp/reply.js';
 import type { EditableText, Text, View } from '../../slot/model/txn.js';
-import { inInt64, integerArgument, isWord, parseInteger } from '../arguments.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../command.js';
-import { syntaxError } from '../errors.js';
-import { type KeyFlags, keyByOption, READ_KEY } from '../key-specs.js';
-import { traits } from '../traits.js';
+import { maxOf } from '../../util/lists.js';
+import { inInt64, integerArgument, isWord, parseInteger } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { syntaxError } from '../core/errors.js';
+import { type KeyFlags, keyByOption, READ_KEY } from '../core/key-specs.js';
 import { bitOffset } from './bitmap.js';
 import { editTextAt, textAt } from './value.js';
 

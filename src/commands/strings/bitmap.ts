@@ -5,16 +5,16 @@
  * near is found without the rest. Whole strings are counted and combined in words of 32 bits.
  */
 
-import { maxOf } from '../../lists.js';
 import { integer, type Reply } from '../../resp/reply.js';
 import type { ReadContext, Text, Txn, View } from '../../slot/model/txn.js';
-import { indexArgument, integerArgument, isWord, parseInteger } from '../arguments.js';
-import { mapped } from '../collection.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../command.js';
-import { syntaxError } from '../errors.js';
-import { CHANGE_KEY, keyAt, keys, keysFrom, READ_KEY } from '../key-specs.js';
-import { followsRedis74 } from '../levels.js';
-import { traits } from '../traits.js';
+import { maxOf } from '../../util/lists.js';
+import { mapped } from '../collections/collection.js';
+import { indexArgument, integerArgument, isWord, parseInteger } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { syntaxError } from '../core/errors.js';
+import { followsRedis74 } from '../core/feature-levels.js';
+import { CHANGE_KEY, keyAt, keys, keysFrom, READ_KEY } from '../core/key-specs.js';
 import { plainString } from './string.js';
 import { editTextAt, stringAt, textAt, valueBytesMax, wholeString } from './value.js';
 

@@ -2,12 +2,20 @@
  * PFDEBUG and PFSELFTEST: what a HyperLogLog is made of, for those who compare it with Redis' own, and whether this build counts well.
  */
 import { array, bulk, error, integer, OK, type Reply, simple } from '../../resp/reply.js';
-import { isWord } from '../arguments.js';
-import { type Args, CommandError, type LocalRow, type WriteRow } from '../command.js';
-import { quoted } from '../errors.js';
-import { keyAt, keys } from '../key-specs.js';
-import { traits } from '../traits.js';
-import { cardinality, isDense, noRegisters, Runs, registersOf, sketchOf, withElements } from './hll.js';
+import { isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type LocalRow, type WriteRow } from '../core/command-spec.js';
+import { quoted } from '../core/errors.js';
+import { keyAt, keys } from '../core/key-specs.js';
+import {
+  cardinality,
+  isDense,
+  noRegisters,
+  Runs,
+  registersOf,
+  sketchOf,
+  withElements,
+} from './hll-encoding.js';
 import { DAMAGED, putSketch, sketchAt } from './hyperloglog.js';
 
 const pfdebug = {

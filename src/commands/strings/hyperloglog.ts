@@ -5,9 +5,9 @@
  */
 import { integer, OK, type Reply } from '../../resp/reply.js';
 import type { StringRecord, Txn, View } from '../../slot/model/txn.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../command.js';
-import { INSERT_KEY, keyAt, keys, keysFrom } from '../key-specs.js';
-import { traits } from '../traits.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { INSERT_KEY, keyAt, keys, keysFrom } from '../core/key-specs.js';
 import {
   cardinality,
   cardinalityOf,
@@ -20,7 +20,7 @@ import {
   raiseAll,
   sketchOf,
   withElements,
-} from './hll.js';
+} from './hll-encoding.js';
 import { plainString } from './string.js';
 import { stringAt, wholeString } from './value.js';
 

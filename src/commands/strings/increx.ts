@@ -5,12 +5,13 @@
  */
 import { array, integer, NULL, type Reply } from '../../resp/reply.js';
 import type { StringRecord, Txn, WriteContext } from '../../slot/model/txn.js';
-import { INT64_MAX, INT64_MIN, inInt64, integerArgument, isWord } from '../arguments.js';
-import { type Args, CommandError, type WriteRow } from '../command.js';
-import { syntaxError } from '../errors.js';
-import { positiveExpireAt } from '../expire-time.js';
-import { CHANGE_KEY } from '../key-specs.js';
-import { followsRedis74 } from '../levels.js';
+import { INT64_MAX, INT64_MIN, inInt64, integerArgument, isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type WriteRow } from '../core/command-spec.js';
+import { syntaxError } from '../core/errors.js';
+import { followsRedis74 } from '../core/feature-levels.js';
+import { CHANGE_KEY } from '../core/key-specs.js';
+import { positiveExpireAt } from '../keys/expire-time.js';
 import {
   addLongDoubles,
   formatLongDouble,
@@ -18,9 +19,8 @@ import {
   type LongDouble,
   negative,
   signOf,
-} from '../long-double.js';
-import { floatArgument } from '../number.js';
-import { traits } from '../traits.js';
+} from '../util/long-double.js';
+import { floatArgument } from './increment.js';
 import { expiryOption, type GivenExpiry } from './string.js';
 import { numberText, stringAt } from './value.js';
 

@@ -6,11 +6,11 @@
  */
 import { array, bulk, integer, map, type Reply } from '../../resp/reply.js';
 import type { View } from '../../slot/model/txn.js';
-import { integerArgument, isWord } from '../arguments.js';
-import { type Args, CommandError, type ReadRow } from '../command.js';
-import { syntaxError } from '../errors.js';
-import { keys, keysBetween } from '../key-specs.js';
-import { traits } from '../traits.js';
+import { integerArgument, isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadRow } from '../core/command-spec.js';
+import { syntaxError } from '../core/errors.js';
+import { keys, keysBetween } from '../core/key-specs.js';
 import { valueBytesMax, wholeString } from './value.js';
 
 const EMPTY = Buffer.alloc(0);

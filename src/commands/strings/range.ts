@@ -1,15 +1,15 @@
 /**
  * Parts of strings: APPEND, GETRANGE, SUBSTR, SETRANGE.
  *
- * A long string costs what is read or changed of it, whatever its length (slot/state/text.ts). An expiry stays as it was.
+ * A long string costs what is read or changed of it, whatever its length (slot/state/values/string-handles.ts). An expiry stays as it was.
  */
 import { bulk, integer, type Reply } from '../../resp/reply.js';
 import type { Txn, View } from '../../slot/model/txn.js';
-import { indexArgument, integerArgument } from '../arguments.js';
-import { type Args, CommandError, type ReadRow, type WriteRow } from '../command.js';
-import { OUT_OF_RANGE } from '../errors.js';
-import { INSERT_KEY, READ_KEY, UPDATE_KEY } from '../key-specs.js';
-import { traits } from '../traits.js';
+import { indexArgument, integerArgument } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { OUT_OF_RANGE } from '../core/errors.js';
+import { INSERT_KEY, READ_KEY, UPDATE_KEY } from '../core/key-specs.js';
 import { checkValueLength, editTextAt, textAt } from './value.js';
 
 const EMPTY = Buffer.alloc(0);

@@ -8,18 +8,10 @@
 import { bulk, integer, latin1, NULL, OK, type Reply } from '../../resp/reply.js';
 import type { StringRecord, Txn, View, WriteContext } from '../../slot/model/txn.js';
 import { putLive, withExpiry } from '../../slot/state/keyspace.js';
-import { isWord } from '../arguments.js';
-import type { Args, ReadRow, WriteRow } from '../command.js';
-import { type Comparison, comparisonHolds, comparisonOf } from '../comparison.js';
-import { syntaxError } from '../errors.js';
-import {
-  MILLISECONDS,
-  MILLISECONDS_AT,
-  positiveExpireAt,
-  SECONDS,
-  SECONDS_AT,
-  type TimeUnit,
-} from '../expire-time.js';
+import { isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import type { Args, ReadRow, WriteRow } from '../core/command-spec.js';
+import { syntaxError } from '../core/errors.js';
 import {
   CHANGE_KEY,
   CREATE_KEY,
@@ -29,8 +21,16 @@ import {
   REPLACE_KEY,
   SEEN_KEY,
   TAKE_KEY,
-} from '../key-specs.js';
-import { traits } from '../traits.js';
+} from '../core/key-specs.js';
+import {
+  MILLISECONDS,
+  MILLISECONDS_AT,
+  positiveExpireAt,
+  SECONDS,
+  SECONDS_AT,
+  type TimeUnit,
+} from '../keys/expire-time.js';
+import { type Comparison, comparisonHolds, comparisonOf } from './comparison.js';
 import { bytesAt, checkValueLength, stringAt, textAt } from './value.js';
 
 const WRITE = traits('string', ['write', 'denyoom']);

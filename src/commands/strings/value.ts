@@ -4,8 +4,8 @@
  * The bound is a constant of the build and no setting: an entry's outcome may not depend on a node's own configuration.
  */
 import type { EditableText, StringRecord, Text, Txn, View } from '../../slot/model/txn.js';
-import { CommandError } from '../command.js';
-import { TOO_LONG, WRONG_TYPE } from '../errors.js';
+import { CommandError } from '../core/command-spec.js';
+import { TOO_LONG, WRONG_TYPE } from '../core/errors.js';
 
 /** The longest string value. Redis' proto-max-bulk-len plays this part there. */
 export const valueBytesMax = 64 * 1024 * 1024;

@@ -1,10 +1,10 @@
-/** Runs reads whose replies may be large: identical ones share an execution (resp/reply-sharing.ts), and all wait for room (resp/held-replies.ts). */
-import type { Request } from '../../commands/table.js';
+/** Runs reads whose replies may be large: identical ones share an execution (resp/reply-sharing.ts), and all wait for room (resp/reply-throttle.ts). */
+import type { Request } from '../../commands/core/command-table.js';
 import type { Connection } from '../../resp/connection.js';
 import type { Answer } from '../../resp/handler.js';
 import type { SessionQueue } from '../routing/session-queue.js';
-import type { CurrentTable } from './current-table.js';
-import type { Listener } from './listener.js';
+import type { CurrentTable } from './client-context.js';
+import type { Listener } from './pubsub-client.js';
 
 /** A longer request is not compared with others. */
 const REQUEST_BYTES_MAX = 512;

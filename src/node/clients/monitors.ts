@@ -3,14 +3,14 @@
  * subscriber.
  *
  * Commands of a transaction are shown when it runs, before their EXEC. Admin commands aren't shown, as in Redis. Those that scripts
- * call are shown where they run (measures/command-costs.ts): on the node that leads their slot.
+ * call are shown where they run (node/stats/command-costs.ts): on the node that leads their slot.
  */
-import type { Args, CommandRow } from '../../commands/command.js';
+import type { Args, CommandRow } from '../../commands/core/command-spec.js';
 import { withoutSecrets } from '../../commands/server/secrets.js';
-import { quoted } from '../../quoted.js';
 import type { Connection } from '../../resp/connection.js';
 import type { Reply } from '../../resp/reply.js';
-import type { Caller } from '../measures/slow-log.js';
+import { quoted } from '../../util/quote.js';
+import type { Caller } from '../stats/slow-log.js';
 
 const EXEC = [Buffer.from('exec')];
 

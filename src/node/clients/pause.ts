@@ -4,10 +4,10 @@
  *
  * Overlapping pauses merge: the later end and the stricter mode apply.
  */
-import type { Args, CommandRow } from '../../commands/command.js';
+import type { Args, CommandRow } from '../../commands/core/command-spec.js';
+import { mayReplicate } from '../../commands/core/command-table.js';
 import { saysOfItself } from '../../commands/scripts/script.js';
-import { mayReplicate } from '../../commands/table.js';
-import type { Env, Timer } from '../../env.js';
+import type { Env, Timer } from '../../runtime/env.js';
 
 export class ClientPause {
   /** The requests that are paused; undefined: there is no pause. */

@@ -2,7 +2,7 @@
  * CLIENT REPLY: whether a connection's requests are answered. The mode at a request's arrival applies, except that CLIENT REPLY itself is
  * answered in the new mode. Confirmations of SUBSCRIBE and similar commands are pushes, and are always sent.
  */
-import type { CommandRow } from '../../commands/command.js';
+import type { CommandRow } from '../../commands/core/command-spec.js';
 import { type Answer, SILENCE } from '../../resp/handler.js';
 
 export class ReplyMode {

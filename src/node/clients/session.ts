@@ -1,34 +1,34 @@
 /**
- * One client connection's state, and the path of each of its requests: through the active gates (gates.ts) to its slots.
+ * One client connection's state, and the path of each of its requests: through the active gates (request-checks.ts) to its slots.
  *
  * On the plain port any node takes any key. On the cluster port a key led elsewhere is answered MOVED, keys must share
  * one hash slot, and commands without keys cover the slots led here: what Redis Cluster clients expect.
  */
-import { type Args, CommandError, type CommandRow, type LocalRow } from '../../commands/command.js';
+import { type Args, CommandError, type CommandRow, type LocalRow } from '../../commands/core/command-spec.js';
+import { gate, isWrite, type Request } from '../../commands/core/command-table.js';
 import { runLocal } from '../../commands/server/local.js';
 import type { NodeView, Session, TableView } from '../../commands/server/session.js';
-import { gate, isWrite, type Request } from '../../commands/table.js';
 import type { Connection, RequestHandler } from '../../resp/connection.js';
 import type { Protocol } from '../../resp/encoder.js';
 import type { Answer } from '../../resp/handler.js';
 import type { Reply } from '../../resp/reply.js';
-import { isLoopback } from '../../rpc/credentials.js';
-import { clientLine } from '../measures/client-line.js';
-import { LOADING, NOT_AUTHENTICATED, replyTo } from '../routing/answers.js';
-import type { ScriptUserOf } from '../routing/send-unit.js';
+import { isLoopback } from '../../rpc/security/credentials.js';
+import { LOADING, NOT_AUTHENTICATED, replyTo } from '../routing/error-replies.js';
+import type { ScriptUserOf } from '../routing/send-dist-txn.js';
 import { SessionQueue } from '../routing/session-queue.js';
-import { countAcks } from '../routing/waits.js';
-import type { TopologyView } from '../world/topology.js';
-import { BlockedClient } from './blocked/client.js';
-import { clusterTableView } from './cluster-view.js';
-import { CurrentTable } from './current-table.js';
-import { activeGates, firstOf, type GateSet, gatesOf, withoutFirst } from './gates.js';
-import { Listener } from './listener.js';
-import { denialOfAll, scriptUserOf } from './permission.js';
+import { countAcks } from '../routing/wait-command.js';
+import { clientLine } from '../stats/client-info.js';
+import type { TopologyView } from '../topology/topology-view.js';
+import { denialOfAll, scriptUserOf } from './auth/acl-check.js';
+import { BlockedClient } from './blocked/blocked-client.js';
+import { CurrentTable } from './client-context.js';
+import { Listener } from './pubsub-client.js';
+import { TableCopy } from './rdb-sync.js';
+import { clusterTableView } from './redis-cluster/cluster-view.js';
 import { ReplyMode } from './reply-mode.js';
-import type { Port, SessionHost } from './session-host.js';
+import { activeGates, firstOf, type GateSet, gatesOf, withoutFirst } from './request-checks.js';
+import type { Port, SessionHost } from './session-deps.js';
 import { SlotRequests } from './slot-requests.js';
-import { TableCopy } from './table-copy.js';
 import { runQueued, Transaction } from './transaction.js';
 
 export type { Port, SessionHost };

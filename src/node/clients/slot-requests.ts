@@ -3,22 +3,22 @@
  */
 import { UNITS_LEVEL, UNLOGGED_READS_LEVEL } from '../../cluster/features.js';
 import type { TableInfo } from '../../cluster/topology.js';
-import type { Args, CommandRow } from '../../commands/command.js';
-import { isRead, isWrite, type Request } from '../../commands/table.js';
+import type { Args, CommandRow } from '../../commands/core/command-spec.js';
+import { isRead, isWrite, type Request } from '../../commands/core/command-table.js';
 import { error, type Reply } from '../../resp/reply.js';
-import type { CommandGroup } from '../../slot/model/group.js';
-import { isByRange, meantBy } from '../../slot/model/layout.js';
-import { CROSS_SLOT, replyTo } from '../routing/answers.js';
-import { walkRange } from '../routing/range-walk.js';
+import type { CommandGroup } from '../../slot/model/request-body.js';
+import { isByRange, meantBy } from '../../slot/model/table-layout.js';
+import { CROSS_SLOT, replyTo } from '../routing/error-replies.js';
+import { walkRange } from '../routing/range-scan.js';
 import { type CommandSender, MOVED, type RouteOutcome } from '../routing/route.js';
-import { scanFrom } from '../routing/scan-road.js';
-import { type Plan, planOf, planOverTables, runParts, type SendPart } from '../routing/scatter.js';
-import { type ScriptUserOf, sendUnit } from '../routing/send-unit.js';
+import { scanFrom } from '../routing/scan-routing.js';
+import { type Plan, planOf, planOverTables, runParts, type SendPart } from '../routing/scatter-gather.js';
+import { type ScriptUserOf, sendUnit } from '../routing/send-dist-txn.js';
 import type { SessionQueue } from '../routing/session-queue.js';
-import { clusterPlan, slotsHere } from './cluster-plan.js';
-import type { Port, SessionHost } from './session-host.js';
+import { UnitLine } from './dist-txn-pipeline.js';
+import { clusterPlan, slotsHere } from './redis-cluster/cluster-plan.js';
+import type { Port, SessionHost } from './session-deps.js';
 import { SEVERAL } from './transaction.js';
-import { UnitLine } from './unit-line.js';
 
 /** Usually the request's `Answer` (resp/handler.ts), which leads to `Connection.answer`. */
 type OnReply = (reply: Reply) => void;

@@ -2,25 +2,25 @@
  * Client tracking for one connection: records the keys that it reads, and sends it invalidations.
  *
  * A key is recorded before its read is sent, and an invalidation that arrives while a reply is pending goes out after that reply. So a client
- * never caches a value that was already invalidated. Changes are reported by node/channels/copies.ts.
+ * never caches a value that was already invalidated. Changes are reported by node/pubsub/tracking-table.ts.
  */
 
-import type { CommandRow } from '../../commands/command.js';
+import type { CommandRow } from '../../commands/core/command-spec.js';
+import { isRead, type Request } from '../../commands/core/command-table.js';
 import type { TrackingOptions, TrackingState, TrackingView } from '../../commands/server/session.js';
-import { isRead, type Request } from '../../commands/table.js';
-import { pushAll } from '../../lists.js';
 import type { Connection } from '../../resp/connection.js';
 import { array, bulk, error, integer, NULL, OK, type Reply } from '../../resp/reply.js';
-import { hash14 } from '../../slot/model/hash.js';
-import { keyOf, nameOf } from '../../slot/model/keys.js';
-import type { Channels } from '../channels/channels.js';
-import type { CopyHolder } from '../channels/copies.js';
-import type { Subscriber } from '../channels/subscriptions.js';
-import { topicOf } from '../channels/topic.js';
+import { hash14 } from '../../slot/model/hash-slot.js';
+import { keyOf, nameOf } from '../../slot/model/key-encoding.js';
+import { pushAll } from '../../util/lists.js';
+import type { Channels } from '../pubsub/pubsub.js';
+import type { Subscriber } from '../pubsub/subscriptions.js';
+import { topicOf } from '../pubsub/topic.js';
+import type { CopyHolder } from '../pubsub/tracking-table.js';
 import type { SessionQueue } from '../routing/session-queue.js';
-import type { Clients } from './clients.js';
-import { nowOrLater } from './now-or-later.js';
-import type { SessionHost } from './session-host.js';
+import type { Clients } from './client-registry.js';
+import type { SessionHost } from './session-deps.js';
+import { nowOrLater } from './value-or-promise.js';
 
 const NO_SUCH_CLIENT = error('ERR The client ID you want redirect to does not exist');
 /** The channel on which a RESP2 client gets invalidations. */

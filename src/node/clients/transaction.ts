@@ -3,23 +3,24 @@
  * slots (docs/units.md).
  *
  * As in Redis, a command that is refused while being queued makes EXEC abort. Watched keys are sent with the transaction
- * (slot/requests/guard.ts). EXEC also aborts after a refused WATCH, since a client may go on although its keys are not guarded.
+ * (slot/requests/watch-check.ts). EXEC also aborts after a refused WATCH, since a client may go on although its keys are not guarded.
  */
-import { invariant } from '../../assert.js';
+
 import type { TableInfo } from '../../cluster/topology.js';
-import type { Args, CommandRow, LocalRow } from '../../commands/command.js';
+import type { Args, CommandRow, LocalRow } from '../../commands/core/command-spec.js';
+import { isLocal, isWrite, type Request } from '../../commands/core/command-table.js';
 import { withoutSecrets } from '../../commands/server/secrets.js';
-import { isLocal, isWrite, type Request } from '../../commands/table.js';
-import { grouped } from '../../grouped.js';
 import { array, error, NULL_ARRAY, OK, type Reply, simple } from '../../resp/reply.js';
-import type { CommandGroup } from '../../slot/model/group.js';
-import { groupOfKey, meantByGroup } from '../../slot/model/layout.js';
-import { CROSS_SLOT, replyTo } from '../routing/answers.js';
-import { askSlots } from '../routing/ask-slots.js';
+import type { CommandGroup } from '../../slot/model/request-body.js';
+import { groupOfKey, meantByGroup } from '../../slot/model/table-layout.js';
+import { invariant } from '../../util/assert.js';
+import { grouped } from '../../util/group-by.js';
+import type { Watched } from '../routing/dist-txn.js';
+import { CROSS_SLOT, replyTo } from '../routing/error-replies.js';
 import type { RouteOutcome } from '../routing/route.js';
-import { type ScriptUserOf, sendUnit, type UnitCommand, type UnitHost } from '../routing/send-unit.js';
+import { type ScriptUserOf, sendUnit, type UnitCommand, type UnitHost } from '../routing/send-dist-txn.js';
+import { askSlots } from '../routing/send-to-slots.js';
 import type { SessionQueue } from '../routing/session-queue.js';
-import type { Watched } from '../routing/unit.js';
 import { mayWrite } from './pause.js';
 
 const QUEUED = simple('QUEUED');

@@ -10,10 +10,10 @@
 import type { Mismatch, Pass, PassRequest } from '../../cluster/consistency.js';
 import { CONSISTENCY_CHECK_LEVEL } from '../../cluster/features.js';
 import type { MemberId } from '../../raft/message.js';
-import type { Lane, NodeId } from '../../rpc/transport.js';
-import { nodeOf } from '../../slot/model/descriptor.js';
+import type { Lane, NodeId } from '../../rpc/transport/transport.js';
 import { textOf } from '../../slot/model/position.js';
-import type { NodeSlot } from '../world/node-slot.js';
+import { nodeOf } from '../../slot/model/replica-descriptor.js';
+import type { NodeSlot } from '../node-slot.js';
 import type { CheckerDeps } from './deps.js';
 import type { RangeDigest } from './digest.js';
 import { Findings, mismatchOf } from './findings.js';

@@ -1,10 +1,11 @@
 /** The parts of a node that the consistency check uses. */
-import type { Env } from '../../env.js';
-import type { PeerTransport } from '../../rpc/transport.js';
+
+import type { PeerTransport } from '../../rpc/transport/transport.js';
+import type { Env } from '../../runtime/env.js';
 import type { Engine } from '../../storage/engine/engine.js';
+import type { NodeSettings } from '../config/settings.js';
 import type { Replicas } from '../replicas/replicas.js';
-import type { NodeSettings } from '../world/settings.js';
-import type { TopologyView } from '../world/topology.js';
+import type { TopologyView } from '../topology/topology-view.js';
 
 export interface CheckerDeps {
   readonly env: Env;

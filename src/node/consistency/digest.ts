@@ -14,9 +14,8 @@
  * Replicas of different releases compare these digests: a change to the order, the costs or the hashed bytes needs a new feature level.
  */
 import { createHash } from 'node:crypto';
-import { ByteWriter, FormatError } from '../../bytes.js';
 import type { RowCursor } from '../../cluster/consistency.js';
-import type { Generation } from '../../slot/model/body.js';
+import type { DigestStep } from '../../slot/model/internal-commands.js';
 import {
   expiryRange,
   internalRange,
@@ -24,14 +23,15 @@ import {
   keyWithoutState,
   recordRangeEnd,
   stateRange,
-} from '../../slot/model/keys.js';
+} from '../../slot/model/key-encoding.js';
 import { generationRange, pageKey, pageOfKey } from '../../slot/model/page-keys.js';
-import type { DigestStep } from '../../slot/model/steps.js';
-import { generationOf } from '../../slot/state/cached-record.js';
-import { decodeRecord } from '../../slot/state/record.js';
-import type { SlotState } from '../../slot/state/state.js';
-import { isDamage } from '../../storage/damage.js';
+import type { Generation } from '../../slot/model/value-body.js';
+import { generationOf } from '../../slot/state/pool/cached-record.js';
+import { decodeRecord } from '../../slot/state/record-codec.js';
+import type { SlotState } from '../../slot/state/slot-state.js';
+import { isDamage } from '../../storage/corruption.js';
 import type { Engine, EngineRange } from '../../storage/engine/engine.js';
+import { ByteWriter, FormatError } from '../../util/bytes.js';
 import { canonicalPage, costOf, mergedRows, type Overlay } from './rows.js';
 import { UnwrittenRows } from './unwritten-rows.js';
 

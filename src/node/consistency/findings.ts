@@ -2,13 +2,13 @@
  * Keeps the mismatches of this node's slots for reports, and quarantines the local replicas that were outvoted.
  *
  * Every voter gets each finding, so that it survives a change of leader and the rebuilding of any one replica. A quarantined replica is
- * rebuilt like any other damaged one (replicas/damaged-replicas.ts).
+ * rebuilt like any other damaged one (node/replicas/corrupt-replicas.ts).
  */
 import type { Mismatch } from '../../cluster/consistency.js';
-import { pause } from '../../env.js';
-import { nodeOf } from '../../slot/model/descriptor.js';
-import { handOver } from '../world/members.js';
-import type { NodeSlot } from '../world/node-slot.js';
+import { pause } from '../../runtime/env.js';
+import { nodeOf } from '../../slot/model/replica-descriptor.js';
+import type { NodeSlot } from '../node-slot.js';
+import { handOver } from '../topology/members.js';
 import type { CheckerDeps } from './deps.js';
 import type { Finding } from './verdict.js';
 

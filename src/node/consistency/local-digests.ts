@@ -3,13 +3,13 @@
  * travel on different streams, so either may come first.
  *
  * A digest is only ever sent in answer to a question, and questions do not survive a restart. That matters: while a replica replays its log,
- * its engine may hold pages that an interrupted checkpoint wrote for later entries (slot/checkpoint/batch.ts).
+ * its engine may hold pages that an interrupted checkpoint wrote for later entries (slot/checkpoint/checkpoint-batch.ts).
  */
-import type { Env } from '../../env.js';
+import type { Env } from '../../runtime/env.js';
 import type { LogPlace } from '../../slot/apply/applier.js';
-import type { DigestStep } from '../../slot/model/steps.js';
+import type { DigestStep } from '../../slot/model/internal-commands.js';
 import type { Engine } from '../../storage/engine/engine.js';
-import type { NodeSlot } from '../world/node-slot.js';
+import type { NodeSlot } from '../node-slot.js';
 import { type DigestResult, digestRange, SKIPPED } from './digest.js';
 
 type Reply = (result: DigestResult) => void;

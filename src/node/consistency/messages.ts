@@ -9,9 +9,10 @@
  *
  * The first byte distinguishes them from forwarded requests and Pub/Sub frames. They are sent only from feature level 7 on.
  */
-import { ByteReader, ByteWriter, FormatError } from '../../bytes.js';
+
 import type { MemberId } from '../../raft/message.js';
-import { decodeList } from '../../slot/model/lists.js';
+import { decodeList } from '../../slot/model/list-codec.js';
+import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import type { Finding } from './verdict.js';
 
 const TAG = 86;

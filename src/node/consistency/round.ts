@@ -1,6 +1,7 @@
 /** Collects the voters' answers for one digest entry, on the leader. */
-import type { Env, Timer } from '../../env.js';
+
 import type { MemberId } from '../../raft/message.js';
+import type { Env, Timer } from '../../runtime/env.js';
 import type { LogPlace } from '../../slot/apply/applier.js';
 import type { Answer } from './messages.js';
 

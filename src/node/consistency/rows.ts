@@ -1,5 +1,5 @@
 /** Rows as the consistency check sees them: the engine's rows under an overlay of unwritten ones, and what each row costs. */
-import { isSparse } from '../../slot/state/sparse-pages.js';
+import { isSparse } from '../../slot/state/values/sparse-pages.js';
 import { bytesOf } from '../../slot/tree/byte-list.js';
 import { decodePage } from '../../slot/tree/page.js';
 import type { Engine, EngineRange } from '../../storage/engine/engine.js';

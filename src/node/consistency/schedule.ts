@@ -6,8 +6,8 @@
  * passes the only cost is one scan of the node's replicas now and then.
  */
 import { NEW_PASS, type Pass } from '../../cluster/consistency.js';
-import type { Timer } from '../../env.js';
-import type { NodeSlot } from '../world/node-slot.js';
+import type { Timer } from '../../runtime/env.js';
+import type { NodeSlot } from '../node-slot.js';
 import type { CheckerDeps } from './deps.js';
 
 /** How many intervals lie between two passes over an unchanged slot. */

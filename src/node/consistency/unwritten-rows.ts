@@ -8,7 +8,6 @@
  * alone fill the step's budget, because the digest cannot get past that point.
  */
 import type { RowCursor } from '../../cluster/consistency.js';
-import type { Generation } from '../../slot/model/body.js';
 import {
   expiryKey,
   expiryRange,
@@ -24,20 +23,26 @@ import {
   recordKey,
   recordRangeEnd,
   recordRangeStart,
-} from '../../slot/model/keys.js';
+} from '../../slot/model/key-encoding.js';
 import { pageKey, pageOfKey } from '../../slot/model/page-keys.js';
 import type { ScanPosition } from '../../slot/model/txn.js';
-import { type CachedRecord, dueOf, generationOf, placeOfRecord } from '../../slot/state/cached-record.js';
-import type { Due } from '../../slot/state/expiry.js';
-import { encodeRecord } from '../../slot/state/record.js';
-import type { SlotState } from '../../slot/state/state.js';
+import type { Generation } from '../../slot/model/value-body.js';
+import type { Due } from '../../slot/state/expiry/expiry-window.js';
+import {
+  type CachedRecord,
+  dueOf,
+  generationOf,
+  placeOfRecord,
+} from '../../slot/state/pool/cached-record.js';
+import { encodeRecord } from '../../slot/state/record-codec.js';
+import type { SlotState } from '../../slot/state/slot-state.js';
 import { encodePage } from '../../slot/tree/page.js';
 import { canonicalPage, costOf, NO_OVERLAY, type Overlay, ROW_COST_BYTES, type Row } from './rows.js';
 
 const EMPTY = Buffer.alloc(0);
 /** Unwritten records that are sorted at first. The window doubles while it holds too few live records. */
 const FIRST_WINDOW = 128;
-/** Where a record's engine key has the 32-bit hash of its name (slot/model/keys.ts). */
+/** Where a record's engine key has the 32-bit hash of its name (slot/model/key-encoding.ts). */
 const HASH32_OFFSET = 6;
 
 export class UnwrittenRows {

@@ -6,7 +6,7 @@
  */
 import type { Mismatch } from '../../cluster/consistency.js';
 import type { MemberId } from '../../raft/message.js';
-import { nodeOf } from '../../slot/model/descriptor.js';
+import { nodeOf } from '../../slot/model/replica-descriptor.js';
 
 /** The record of a mismatch that a slot's replicas keep until a later pass finds them all equal. */
 export interface Finding extends Omit<Mismatch, 'groupId'> {

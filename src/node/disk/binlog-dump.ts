@@ -2,15 +2,16 @@
  * Formats a binlog's frames for `talus binlog`, as text or JSON: one line for each log entry, and for each other frame. In keys and values
  * plain text stays, and every other byte becomes `\xNN`, so that nothing is lost and no terminal is confused.
  */
-import { FormatError } from '../../bytes.js';
+
 import { decodeMembershipStep } from '../../raft/membership.js';
 import { decodeMark } from '../../slot/checkpoint/state-switch.js';
-import { decodeDescriptor, incarnationOf, nodeOf } from '../../slot/model/descriptor.js';
-import { decodeEntry } from '../../slot/model/entry.js';
-import { writtenCommands } from '../../slot/model/group-codec.js';
+import { decodeEntry } from '../../slot/model/log-entry.js';
+import { decodeDescriptor, incarnationOf, nodeOf } from '../../slot/model/replica-descriptor.js';
+import { writtenCommands } from '../../slot/model/request-body-codec.js';
 import type { BinlogEntry } from '../../storage/binlog/binlog.js';
 import { decodeEntries, decodeSmall, type GoodFrame, type SmallRecord } from '../../storage/binlog/record.js';
 import { segmentPath } from '../../storage/binlog/segment.js';
+import { FormatError } from '../../util/bytes.js';
 
 export interface DumpFilter {
   readonly replicaId?: number;

@@ -1,8 +1,8 @@
 /** Opens a node's binlog and logs any damage. Segments of which only the catalogue was read are checked in the background. */
-import { nextTurn, pause } from '../../env.js';
+import { nextTurn, pause } from '../../runtime/env.js';
 import type { BinlogOptions } from '../../storage/binlog/binlog.js';
 import { type OpenedBinlog, openBinlog, type ReplicaIdentity } from '../../storage/binlog/recovery.js';
-import type { NodeWorld } from '../world/world.js';
+import type { NodeWorld } from '../runtime.js';
 
 /** Pause after each 4 MiB: some 40 MiB/s, and a tenth of a core. */
 const SCRUB_PAUSE_MS = 100;

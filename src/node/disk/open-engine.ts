@@ -7,17 +7,17 @@
  * A slot whose only copy is in that engine can't be rebuilt: then nothing is moved, and the node doesn't start.
  */
 
-import { readStoredStates, type StoredStates } from '../../slot/checkpoint/states.js';
-import { PartedEngine } from '../../slot/engine/parted-engine.js';
-import { isDamage } from '../../storage/damage.js';
+import { readStoredStates, type StoredStates } from '../../slot/checkpoint/stored-states.js';
+import { PartedEngine } from '../../slot/engine/range-mapped-engine.js';
+import { isDamage } from '../../storage/corruption.js';
+import { sealEngine } from '../../storage/engine/checksum-engine.js';
 import type { Engine } from '../../storage/engine/engine.js';
-import { sealEngine } from '../../storage/engine/sealed-engine.js';
-import { DamageNotes, loneGroups } from '../replicas/damaged-replicas.js';
-import { IDENTITY_FILE, type Identity } from '../world/data-folder.js';
-import { readJson } from '../world/json-files.js';
-import { TopologyView } from '../world/topology.js';
-import { readTopology } from '../world/topology-file.js';
-import type { NodeWorld } from '../world/world.js';
+import { IDENTITY_FILE, type Identity } from '../identity/data-directory.js';
+import { readJson } from '../identity/json-files.js';
+import { DamageNotes, loneGroups } from '../replicas/corrupt-replicas.js';
+import type { NodeWorld } from '../runtime.js';
+import { readTopology } from '../topology/topology-file.js';
+import { TopologyView } from '../topology/topology-view.js';
 
 export interface OpenedEngine {
   readonly engine: PartedEngine;

@@ -7,9 +7,9 @@
  */
 import { CLUSTER_CLOCK_LEVEL } from '../../cluster/features.js';
 import type { NodeInfo } from '../../cluster/topology.js';
-import type { Env } from '../../env.js';
-import { type ClockMessage, encodeClockMessage } from '../../rpc/clock-codec.js';
-import type { NodeId, PeerTransport } from '../../rpc/transport.js';
+import { type ClockMessage, encodeClockMessage } from '../../rpc/codec/clock-codec.js';
+import type { NodeId, PeerTransport } from '../../rpc/transport/transport.js';
+import type { Env } from '../../runtime/env.js';
 import {
   type ClusterTime,
   clampTime,
@@ -17,7 +17,7 @@ import {
   type TimeBounds,
 } from '../../slot/model/cluster-time.js';
 import type { Replicas } from '../replicas/replicas.js';
-import type { TopologyView } from '../world/topology.js';
+import type { TopologyView } from '../topology/topology-view.js';
 
 const PROBE_EVERY_MS = 2000;
 /** An older sample is dropped: the peer's clock may have changed since. */

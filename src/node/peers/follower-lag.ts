@@ -4,10 +4,10 @@
  * A quiesced group is sampled only while a follower lacks entries. Whether its followers are reachable follows from the nodes' heartbeats.
  */
 import type { LaggingFollower } from '../../cluster/node-health.js';
-import { minOf } from '../../lists.js';
-import { nodeOf } from '../../slot/model/descriptor.js';
-import type { RestlessSlots } from '../replicas/restless-slots.js';
-import type { NodeSlot } from '../world/node-slot.js';
+import { nodeOf } from '../../slot/model/replica-descriptor.js';
+import { minOf } from '../../util/lists.js';
+import type { NodeSlot } from '../node-slot.js';
+import type { RestlessSlots } from '../replicas/active-replicas.js';
 import { LogHistory } from './log-history.js';
 
 export interface FollowerLag extends LaggingFollower {

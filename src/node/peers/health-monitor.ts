@@ -12,13 +12,13 @@ import {
   type UnreachablePeer,
 } from '../../cluster/node-health.js';
 import type { NodeInfo } from '../../cluster/topology.js';
-import type { Env } from '../../env.js';
+import type { Env } from '../../runtime/env.js';
+import type { RestlessSlots } from '../replicas/active-replicas.js';
 import type { Replicas } from '../replicas/replicas.js';
-import type { RestlessSlots } from '../replicas/restless-slots.js';
-import type { TopologyView } from '../world/topology.js';
-import type { NodeWorld } from '../world/world.js';
+import type { NodeWorld } from '../runtime.js';
+import type { TopologyView } from '../topology/topology-view.js';
 import { type FollowerLag, FollowerLags } from './follower-lag.js';
-import { ManagerPorts } from './manager-ports.js';
+import { ManagerPorts } from './manager-port-prober.js';
 import type { NodeHeartbeat } from './node-heartbeat.js';
 import { PartitionedLeaders, type PartitionedLeadersParts } from './partitioned-leaders.js';
 

@@ -2,12 +2,13 @@
  * Content of a node's heartbeat: free disk space, whether the node is about to stop or busy, and its slots' clocks (slot time).
  *
  * Slot time is sent because a process that has just started does not know it, and a clock that stood still or runs at another speed has it wrong
- * (slot/model/stamp.ts). It is sent when a peer is connected, and every `TIMES_EVERY_MS`; only for slots with keys that expire.
+ * (slot/model/slot-clock.ts). It is sent when a peer is connected, and every `TIMES_EVERY_MS`; only for slots with keys that expire.
  */
-import type { Env } from '../../env.js';
-import { encodeHeartbeat, type HeartbeatFrame, type SlotTime } from '../../rpc/heartbeat-codec.js';
-import type { NodeId } from '../../rpc/transport.js';
-import { BUSY_MS_MAX } from '../../slot/model/heavy.js';
+
+import { encodeHeartbeat, type HeartbeatFrame, type SlotTime } from '../../rpc/codec/heartbeat-codec.js';
+import type { NodeId } from '../../rpc/transport/transport.js';
+import type { Env } from '../../runtime/env.js';
+import { BUSY_MS_MAX } from '../../slot/model/long-running-commands.js';
 import type { Replicas } from '../replicas/replicas.js';
 import type { NodeHeartbeat } from './node-heartbeat.js';
 

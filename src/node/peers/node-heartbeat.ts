@@ -7,9 +7,10 @@
  *
  * After a pause of this process itself all peers seem silent, so their silence is counted anew from the end of the pause.
  */
-import type { Env, Timer } from '../../env.js';
-import type { NodeId } from '../../rpc/transport.js';
-import type { NodeHeartbeatSettings } from '../world/settings.js';
+
+import type { NodeId } from '../../rpc/transport/transport.js';
+import type { Env, Timer } from '../../runtime/env.js';
+import type { NodeHeartbeatSettings } from '../config/settings.js';
 
 export interface NodeHeartbeatEvents {
   /** Sends a heartbeat to every peer. */

@@ -4,8 +4,8 @@
  * Entries are sent on lane `sync`, their acknowledgements on `ack`, and everything that keeps groups alive on `control`.
  */
 import type { Message } from '../../raft/message.js';
-import type { GroupMessage, RaftCodec } from '../../rpc/codec.js';
-import type { Lane, NodeId, PeerTransport } from '../../rpc/transport.js';
+import type { GroupMessage, RaftCodec } from '../../rpc/codec/raft-codec.js';
+import type { Lane, NodeId, PeerTransport } from '../../rpc/transport/transport.js';
 
 /** Lanes in the order in which they are sent: clients wait for entries and their acknowledgements. */
 const LANES = ['sync', 'ack', 'control'] as const;

@@ -2,9 +2,10 @@
  * Tells a failed peer from a partial partition. If a third node says that a peer which this node cannot reach still leads a slot, other nodes
  * can serve that slot and this one cannot, so clients should go elsewhere (readiness.ts).
  */
+
+import type { NodeSlot } from '../node-slot.js';
 import type { Forwarder } from '../routing/forwarder.js';
-import type { Leaders } from '../routing/leaders.js';
-import type { NodeSlot } from '../world/node-slot.js';
+import type { Leaders } from '../routing/leader-cache.js';
 
 /** Local replicas that are asked about in one round. The next round continues with the following ones. */
 const GROUPS_PER_ROUND_MAX = 16;

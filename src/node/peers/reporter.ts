@@ -4,13 +4,13 @@
  */
 import type { Mismatch } from '../../cluster/consistency.js';
 import type { NodeReport, ReplicaReport } from '../../cluster/topology.js';
-import type { Env, Timer } from '../../env.js';
+import type { Env, Timer } from '../../runtime/env.js';
 import { textOf } from '../../slot/model/position.js';
 import type { Engine } from '../../storage/engine/engine.js';
+import type { NodeSlot } from '../node-slot.js';
+import type { RestlessSlots } from '../replicas/active-replicas.js';
 import type { Replicas } from '../replicas/replicas.js';
-import type { RestlessSlots } from '../replicas/restless-slots.js';
-import { reportedConfiguration } from '../world/members.js';
-import type { NodeSlot } from '../world/node-slot.js';
+import { reportedConfiguration } from '../topology/members.js';
 import type { HealthMonitor } from './health-monitor.js';
 import { type SlotSize, SlotSizes } from './slot-sizes.js';
 

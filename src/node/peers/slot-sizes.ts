@@ -2,12 +2,12 @@
  * Approximate size of each replica on disk, so that PM can balance data and not only slots; for a table by range also the best place to split the
  * slot. Measured now and then, one replica after the other: the value may be old, and nothing waits for it. A split or a merge discards the value.
  */
-import type { Env, Timer } from '../../env.js';
-import { stateRange } from '../../slot/model/keys.js';
+import type { Env, Timer } from '../../runtime/env.js';
+import { stateRange } from '../../slot/model/key-encoding.js';
 import type { Engine } from '../../storage/engine/engine.js';
+import type { NodeSlot } from '../node-slot.js';
 import type { Replicas } from '../replicas/replicas.js';
-import type { NodeSlot } from '../world/node-slot.js';
-import { cutPlaceOf } from './cut-place.js';
+import { cutPlaceOf } from '../splits/split-key.js';
 
 const MEASURE_MS = 30_000;
 /** Delay before unmeasured slots by range are measured. It is short: they may grow fast, or be due for another split. */

@@ -2,7 +2,7 @@
  * Free disk space of a group's members, and its effects on clients and on messages between members.
  *
  *   group's space      effect on clients
- *   AMPLE              none. One low disk of three has no effect on clients: its leaderships move away (disk/watch.ts)
+ *   AMPLE              none. One low disk of three has no effect on clients: its leaderships move away (node/disk/disk-monitor.ts)
  *   LOW                a majority is low: commands that take more space are refused, commands that free some run, down to the reserve
  *   RESERVED, STARVED  no write is taken; reads go on
  *
@@ -12,15 +12,15 @@
  * members are all full could elect no leader to read from. A starved member answers only messages that need no disk, so the number of waiting ones is
  * bounded.
  */
-import { takesRoom } from '../../commands/state-machine.js';
+import { takesRoom } from '../../commands/core/state-machine.js';
 import type { Entry, Message } from '../../raft/message.js';
 import { quorumValue } from '../../raft/quorum.js';
 import type { RaftStatus } from '../../raft/ready.js';
-import type { NodeId } from '../../rpc/transport.js';
-import { nodeOf } from '../../slot/model/descriptor.js';
-import { ENTRY_HEAD_BYTES_MAX } from '../../slot/model/entry.js';
-import type { Group } from '../../slot/model/group.js';
-import { AMPLE, LOW, RESERVED, type Space, STARVED } from '../../storage/disk-gauge.js';
+import type { NodeId } from '../../rpc/transport/transport.js';
+import { ENTRY_HEAD_BYTES_MAX } from '../../slot/model/log-entry.js';
+import { nodeOf } from '../../slot/model/replica-descriptor.js';
+import type { Group } from '../../slot/model/request-body.js';
+import { AMPLE, LOW, RESERVED, type Space, STARVED } from '../../storage/disk-space.js';
 
 /** Messages that a follower takes while its disk is full: they need nothing saved before the answer, or no answer. */
 const TAKEN_WHILE_STARVED: ReadonlySet<Message['kind']> = new Set([

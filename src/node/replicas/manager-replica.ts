@@ -1,18 +1,18 @@
 /**
  * Connects the placement manager that runs in this node to the slot that holds its metadata (cluster/metadata-slot.ts). The manager reads and
- * writes the slot through it, and asks it for the leading manager's address, to which pm/services/calls.ts forwards calls.
+ * writes the slot through it, and asks it for the leading manager's address, to which pm/services/call-dispatcher.ts forwards calls.
  */
 
 import { managerGroupId } from '../../cluster/manager-table.js';
 import type { MetadataRows, MetadataSlot, MetadataTxn, SlotAnswer } from '../../cluster/metadata-slot.js';
-import type { Env } from '../../env.js';
 import type { Reply } from '../../resp/reply.js';
-import { stepGroup } from '../../slot/model/group.js';
-import type { Step } from '../../slot/model/steps.js';
+import type { Env } from '../../runtime/env.js';
+import type { Step } from '../../slot/model/internal-commands.js';
+import { stepGroup } from '../../slot/model/request-body.js';
 import type { Outcome } from '../../slot/requests/request.js';
-import type { Leaders } from '../routing/leaders.js';
-import type { NodeSlot } from '../world/node-slot.js';
-import type { TopologyView } from '../world/topology.js';
+import type { NodeSlot } from '../node-slot.js';
+import type { Leaders } from '../routing/leader-cache.js';
+import type { TopologyView } from '../topology/topology-view.js';
 import type { Replicas } from './replicas.js';
 
 export interface ManagerReplicaHost {
@@ -21,7 +21,7 @@ export interface ManagerReplicaHost {
   readonly leaders: Pick<Leaders, 'of' | 'whenKnown' | 'doubt'>;
   nodeId(): number;
   topology(): TopologyView;
-  /** Address of the manager to which this node's placement stream (rpc/placement-client.ts) is connected. */
+  /** Address of the manager to which this node's placement stream (rpc/placement/placement-client.ts) is connected. */
   sessionAddress(): string | undefined;
   /** The manager address that a node has announced itself. The topology has the old one until a leader has recorded it. */
   announcedManager?(nodeId: number): string | undefined;

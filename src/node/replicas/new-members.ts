@@ -1,9 +1,14 @@
 /** Which members of groups may be created on this node, and with which role. */
 import type { MemberId, Message } from '../../raft/message.js';
-import { incarnationOf, kindOf, nodeOf, type ReplicaDescriptor } from '../../slot/model/descriptor.js';
-import { isByRange } from '../../slot/model/layout.js';
-import { desiredOf } from '../world/members.js';
-import type { GroupPlace } from '../world/topology.js';
+import {
+  incarnationOf,
+  kindOf,
+  nodeOf,
+  type ReplicaDescriptor,
+} from '../../slot/model/replica-descriptor.js';
+import { isByRange } from '../../slot/model/table-layout.js';
+import { desiredOf } from '../topology/members.js';
+import type { GroupPlace } from '../topology/topology-view.js';
 
 /** Whether a leader sent the message. Only these create members; a candidate's request for a vote does so only in a group that a split creates. */
 export function isFromLeader({ kind }: Message): boolean {

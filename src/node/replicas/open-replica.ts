@@ -1,15 +1,15 @@
 /** Opens one replica: its state from the engine, its log from the binlog, and the node's services that it uses. */
 import type { Message } from '../../raft/message.js';
 import type { Reply } from '../../resp/reply.js';
-import type { StoredState } from '../../slot/checkpoint/states.js';
-import { nodeOf, type ReplicaDescriptor } from '../../slot/model/descriptor.js';
+import type { StoredState } from '../../slot/checkpoint/stored-states.js';
+import { nodeOf, type ReplicaDescriptor } from '../../slot/model/replica-descriptor.js';
 import { Slot } from '../../slot/slot.js';
-import type { SlotEvent, SlotParts, SlotShares } from '../../slot/slot-parts.js';
-import { SlotState } from '../../slot/state/state.js';
+import type { SlotEvent, SlotParts, SlotShares } from '../../slot/slot-deps.js';
+import { SlotState } from '../../slot/state/slot-state.js';
 import type { RecoveredReplica } from '../../storage/binlog/binlog.js';
-import type { NodeSlot } from '../world/node-slot.js';
+import type { NodeSlot } from '../node-slot.js';
+import type { ReplicasParts } from './deps.js';
 import type { DiskPressure } from './disk-pressure.js';
-import type { ReplicasParts } from './parts.js';
 
 export interface ReplicaFound {
   readonly replicaId: number;

@@ -1,5 +1,5 @@
 /**
- * Whether this node should get new clients, and if not, what it waits for: for /readyz, and for the log (waiting-log.ts).
+ * Whether this node should get new clients, and if not, what it waits for: for /readyz, and for the log (node/stats/readiness-log.ts).
  *
  * It is not ready while it would refuse every command: before it has an identity, before there is a table, and when it has known no leader at all for
  * as long as clients wait for one. Elections are shorter, so a load balancer doesn't notice them. One slot without a leader does not make a node
@@ -11,10 +11,10 @@
  */
 import { userTables } from '../../cluster/manager-table.js';
 import type { PlacementClient } from '../../cluster/topology.js';
-import type { Leaders } from '../routing/leaders.js';
-import { isHeld } from '../world/members.js';
-import type { NodeSettings } from '../world/settings.js';
-import type { GroupPlace, TopologyView } from '../world/topology.js';
+import type { NodeSettings } from '../config/settings.js';
+import type { Leaders } from '../routing/leader-cache.js';
+import { isHeld } from '../topology/members.js';
+import type { GroupPlace, TopologyView } from '../topology/topology-view.js';
 import type { Replicas } from './replicas.js';
 
 export interface ReadinessHost {

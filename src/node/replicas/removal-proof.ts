@@ -1,5 +1,5 @@
 /**
- * A leader's answer to a replica that asks whether it is removed from its group for good, and so may destroy its data (removals.ts asks).
+ * A leader's answer to a replica that asks whether it is removed from its group for good, and so may destroy its data (replica-gc.ts asks).
  *
  * The leader answers `removed` if it has applied an entry of its own term, and its applied configuration lacks the member, is not joint, and is
  * confirmed. To confirm it, the leader logs a configuration entry that changes nothing, and answers `unknown` until that is applied.
@@ -22,11 +22,12 @@
  * A removed member may have reached a term that its group never saw, and would wait for ever for a proof of that term. So the leader adopts the
  * member's term here, and is elected again in a later one.
  */
-import type { Env } from '../../env.js';
+
 import type { MemberId } from '../../raft/message.js';
+import type { Env } from '../../runtime/env.js';
+import type { NodeSlot } from '../node-slot.js';
 import type { RemovalAnswer } from '../routing/forwarder.js';
-import { everyMember } from '../world/members.js';
-import type { NodeSlot } from '../world/node-slot.js';
+import { everyMember } from '../topology/members.js';
 
 /** This leader's configuration entry that changes nothing. Once it is applied, the configuration before it counts as confirmed. */
 interface Confirmation {

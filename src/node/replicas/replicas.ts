@@ -1,7 +1,7 @@
 /**
  * The replicas on this node: creates and reopens them, passes them messages and requests, and destroys them.
  *
- * Apart from splits (splits/reshaped-replicas.ts) a replica is created in only two ways, and its descriptor is durable before it sends anything:
+ * Apart from splits (node/splits/split-merge-applier.ts) a replica is created in only two ways, and its descriptor is durable before it sends anything:
  * - As a voter, when the topology names this node among the group's initial voters, and the node never had the group.
  * - Without a vote, when a leader sends a message to a member that the topology desires here and that never existed here. It starts empty and
  *   gets everything from its leader. Messages that arrive before the descriptor is durable are dropped; the leader sends again.
@@ -9,48 +9,49 @@
  * A node holds one replica of a group: while one exists, even a damaged one, no other member of the group is created. A member that was removed
  * is never created again: neither group ids nor member ids are reused.
  */
-import { invariant, unreachable } from '../../assert.js';
+
 import type { DamagedMember } from '../../cluster/topology.js';
 import type { MemberId, Message } from '../../raft/message.js';
 import type { Reply } from '../../resp/reply.js';
-import { isUnbegun, type StoredState } from '../../slot/checkpoint/states.js';
+import { isUnbegun, type StoredState } from '../../slot/checkpoint/stored-states.js';
+import type { DigestStep } from '../../slot/model/internal-commands.js';
+import type { Interval } from '../../slot/model/position.js';
 import {
   decodeDescriptor,
   encodeDescriptor,
   memberOf,
   nodeOf,
   type ReplicaDescriptor,
-} from '../../slot/model/descriptor.js';
-import type { Interval } from '../../slot/model/position.js';
-import type { DigestStep } from '../../slot/model/steps.js';
-import type { AckQuestion } from '../../slot/requests/acks.js';
+} from '../../slot/model/replica-descriptor.js';
 import type { SlotRequest } from '../../slot/requests/request.js';
-import type { SlotEvent } from '../../slot/slot-parts.js';
-import { DuePace } from '../../slot/state/due-keys.js';
-import { noPoolFigures } from '../../slot/state/pool-figures.js';
-import type { SharedPool } from '../../slot/state/shared-pool.js';
+import type { AckQuestion } from '../../slot/requests/wait-acks.js';
+import type { SlotEvent } from '../../slot/slot-deps.js';
+import { DuePace } from '../../slot/state/expiry/active-expiry.js';
+import { noPoolFigures } from '../../slot/state/pool/pool-stats.js';
+import type { SharedPool } from '../../slot/state/pool/shared-pool.js';
 import type { RecoveredReplica } from '../../storage/binlog/binlog.js';
-import { isDamage } from '../../storage/damage.js';
-import { AMPLE, RESERVED } from '../../storage/disk-gauge.js';
+import { isDamage } from '../../storage/corruption.js';
+import { AMPLE, RESERVED } from '../../storage/disk-space.js';
+import { invariant, unreachable } from '../../util/assert.js';
+import type { NodeSlot } from '../node-slot.js';
+import type { Unit } from '../routing/dist-txn.js';
 import type { Leadership, LocalSlots, RemovalAnswer } from '../routing/forwarder.js';
 import type { Payload } from '../routing/payload.js';
-import type { Unit } from '../routing/unit.js';
-import { begunLog, Reshapes } from '../splits/reshaped-replicas.js';
-import type { NodeSlot } from '../world/node-slot.js';
-import { type GroupPlace, TopologyView } from '../world/topology.js';
-import { type DamagedReplica, DamagedReplicas } from './damaged-replicas.js';
+import { begunLog, Reshapes } from '../splits/split-merge-applier.js';
+import { type GroupPlace, TopologyView } from '../topology/topology-view.js';
+import { RestlessSlots } from './active-replicas.js';
+import { type DamagedReplica, DamagedReplicas } from './corrupt-replicas.js';
+import type { ReplicasParts } from './deps.js';
 import { DiskPressure } from './disk-pressure.js';
-import { CutFigures } from './lost-write-figures.js';
+import { CutFigures } from './lost-write-stats.js';
 import { descriptorOf, isDesiredNewMember, isFromCandidate, isFromLeader } from './new-members.js';
 import { openReplica, type ReplicaHost, type SlotServices, slotServices } from './open-replica.js';
-import type { ReplicasParts } from './parts.js';
 import { RemovalProofs } from './removal-proof.js';
-import { RestlessSlots } from './restless-slots.js';
 import { RetiredMembers } from './retired-members.js';
 import { UnidentifiedReplicas } from './unidentified-replicas.js';
 import { WakeQueue } from './wake-queue.js';
 
-/** Takes the requests that no slot answers by itself (units/units.ts). */
+/** Takes the requests that no slot answers by itself (node/txn/dist-txn-manager.ts). */
 export interface UnitDriver {
   begin(groupId: number, request: SlotRequest<Reply, Payload>, unit: Unit, expectedTerm: number): void;
   isOpen(groupId: number, request: SlotRequest<Reply>, unit: string, expectedTerm: number): void;
@@ -348,7 +349,7 @@ export class Replicas implements LocalSlots, ReplicaHost {
 
   /**
    * Creates the member that a leader has addressed. If an older member of the group is here, that one must be removed first: the leader is
-   * recorded, so that removals.ts can ask it for the proof.
+   * recorded, so that replica-gc.ts can ask it for the proof.
    */
   private createForLeader(groupId: number, message: Message): void {
     this.parts.leaderHeard(groupId, { nodeId: nodeOf(message.from), term: message.term });

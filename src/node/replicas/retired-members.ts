@@ -3,7 +3,7 @@
  * acknowledgements) are forgotten.
  */
 import type { MemberId } from '../../raft/message.js';
-import type { ReplicaDescriptor } from '../../slot/model/descriptor.js';
+import type { ReplicaDescriptor } from '../../slot/model/replica-descriptor.js';
 
 export class RetiredMembers {
   private readonly byGroup = new Map<number, Set<MemberId>>();

@@ -1,17 +1,17 @@
 /**
- * Sends and receives snapshots (snapshots-out.ts, snapshots-in.ts): one lane for each direction, common counters, and one `close`.
+ * Sends and receives snapshots (outgoing-snapshots.ts, incoming-snapshots.ts): one lane for each direction, common counters, and one `close`.
  */
 
 import type { IncomingSnapshot } from '../../cluster/node-health.js';
 import type { MemberId } from '../../raft/message.js';
-import type { NodeId } from '../../rpc/transport.js';
+import type { NodeId } from '../../rpc/transport/transport.js';
+import type { LogNeed } from '../../slot/log-compaction.js';
 import type { Slot } from '../../slot/slot.js';
 import { decodeSnapshotAck, decodeSnapshotMessage } from '../../slot/snapshot/codec.js';
 import type { SlotSnapshots } from '../../slot/snapshot/install.js';
-import type { LogNeed } from '../../slot/snapshot/log-tail.js';
-import type { SnapshotFigures, SnapshotsParts } from './snapshot-parts.js';
-import { IncomingSnapshots } from './snapshots-in.js';
-import { OutgoingSnapshots } from './snapshots-out.js';
+import { IncomingSnapshots } from './incoming-snapshots.js';
+import { OutgoingSnapshots } from './outgoing-snapshots.js';
+import type { SnapshotFigures, SnapshotsParts } from './snapshot-deps.js';
 
 export class Snapshots<R> implements SlotSnapshots<Slot<R>> {
   readonly figures: SnapshotFigures = { sent: 0, received: 0, failed: 0, sentBytes: 0, receivedBytes: 0 };

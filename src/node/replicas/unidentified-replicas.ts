@@ -7,12 +7,17 @@
  * created here again; the placement manager learns that it is desired but gone, and replaces it. A member that was desired but never created is
  * replaced needlessly, which does no harm.
  */
-import { encodeDescriptor, memberOf, nodeOf, type ReplicaDescriptor } from '../../slot/model/descriptor.js';
+import {
+  encodeDescriptor,
+  memberOf,
+  nodeOf,
+  type ReplicaDescriptor,
+} from '../../slot/model/replica-descriptor.js';
 import type { Binlog, BinlogRecord } from '../../storage/binlog/binlog.js';
-import { desiredOf } from '../world/members.js';
-import type { NodeSlot } from '../world/node-slot.js';
-import type { GroupPlace, TopologyView } from '../world/topology.js';
-import { loneGroups } from './damaged-replicas.js';
+import type { NodeSlot } from '../node-slot.js';
+import { desiredOf } from '../topology/members.js';
+import type { GroupPlace, TopologyView } from '../topology/topology-view.js';
+import { loneGroups } from './corrupt-replicas.js';
 import type { RetiredMembers } from './retired-members.js';
 
 export class UnidentifiedReplicas {

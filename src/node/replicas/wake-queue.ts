@@ -4,8 +4,8 @@
  * Groups that are awake are informed at once: clients may be waiting. Sleeping groups are queued; if a node fails and comes back while a
  * group is queued, only the last event is delivered.
  */
-import type { Env } from '../../env.js';
-import type { NodeSlot } from '../world/node-slot.js';
+import type { Env } from '../../runtime/env.js';
+import type { NodeSlot } from '../node-slot.js';
 
 /** Sleeping groups that are woken in one step; and the time between two steps. */
 const WAKES_PER_STEP = 64;

@@ -1,10 +1,11 @@
 /**
- * The blocked calls of this node's clients (clients/blocked/call.ts), and the events that wake or end them: a message from a leader, a lost peer,
+ * The blocked calls of this node's clients (node/clients/blocked/blocked-call.ts), and the events that wake or end them: a message from a leader, a lost peer,
  * CLIENT UNBLOCK, shutdown.
  */
-import { invariant } from '../../assert.js';
-import { type Env, isTurnSpent } from '../../env.js';
-import type { NodeId } from '../../rpc/transport.js';
+
+import type { NodeId } from '../../rpc/transport/transport.js';
+import { type Env, isTurnSpent } from '../../runtime/env.js';
+import { invariant } from '../../util/assert.js';
 
 /** How CLIENT UNBLOCK ends a call: as if its time were over, or with an error. */
 export type UnblockedBy = 'timeout' | 'error';

@@ -4,22 +4,28 @@
  * A write that was handed to the transport has, until its reply, an unknown outcome: a broken stream or a missed deadline
  * gives `unknown`, never `refused`. A request that the transport would not take is refused: it went nowhere.
  */
-import type { Env } from '../../env.js';
+
 import type { MemberId } from '../../raft/message.js';
 import { encodeReply } from '../../resp/encoder.js';
 import { FairScheduler } from '../../resp/fair-scheduler.js';
 import type { Reply } from '../../resp/reply.js';
 import { ReplyWriter } from '../../resp/writer.js';
-import type { NodeId, PeerTransport } from '../../rpc/transport.js';
-import type { Waiter } from '../../slot/blocked/clients.js';
-import type { Group } from '../../slot/model/group.js';
+import type { NodeId, PeerTransport } from '../../rpc/transport/transport.js';
+import type { Env } from '../../runtime/env.js';
+import type { Waiter } from '../../slot/blocked/blocked-clients.js';
 import type { Interval } from '../../slot/model/position.js';
-import type { AckAnswer, AckQuestion } from '../../slot/requests/acks.js';
+import type { Group } from '../../slot/model/request-body.js';
 import type { Outcome, SlotRequest } from '../../slot/requests/request.js';
-import type { Tracer } from '../measures/tracer.js';
+import type { AckAnswer, AckQuestion } from '../../slot/requests/wait-acks.js';
+import type { Tracer } from '../stats/tracer.js';
 import { BlockedCalls } from './blocked-calls.js';
 import { LargeReplies } from './large-replies.js';
-import { type ForwardedRequest, type ForwardOutcome, type Leadership, Outstanding } from './outstanding.js';
+import {
+  type ForwardedRequest,
+  type ForwardOutcome,
+  type Leadership,
+  Outstanding,
+} from './outstanding-requests.js';
 import type { Payload } from './payload.js';
 import { PeerRequests, WAITING_BYTES_MAX } from './peer-requests.js';
 import {
@@ -33,7 +39,7 @@ import {
   type WireRequest,
 } from './wire.js';
 
-export type { ForwardedRequest, ForwardOutcome, Leadership } from './outstanding.js';
+export type { ForwardedRequest, ForwardOutcome, Leadership } from './outstanding-requests.js';
 
 /** A node's verdict on whether a group has removed a member, and the term for which it holds. */
 export interface RemovalAnswer {

@@ -5,14 +5,15 @@
  * yet encoded still shares its memory with the slot's state. The last part is the `done` message. If the transport refuses a part, the rest of
  * that reply is dropped.
  */
-import { invariant } from '../../assert.js';
-import type { Env } from '../../env.js';
+
 import { encodeSteps, replyBytes } from '../../resp/encoder.js';
 import type { FairScheduler } from '../../resp/fair-scheduler.js';
 import type { Reply } from '../../resp/reply.js';
 import { ReplyWriter } from '../../resp/writer.js';
-import type { NodeId, PeerTransport } from '../../rpc/transport.js';
+import type { NodeId, PeerTransport } from '../../rpc/transport/transport.js';
+import type { Env } from '../../runtime/env.js';
 import type { LogPlace } from '../../slot/apply/applier.js';
+import { invariant } from '../../util/assert.js';
 import { encodeReplyMessage } from './wire.js';
 
 const PART_BYTES = 65_536;

@@ -4,7 +4,7 @@
  * A slot that was split refuses requests for keys that it no longer has, and goes on with the rest of a pipeline. A refused request may still run
  * at the other slot, as long as only requests for other keys have overtaken it.
  */
-import { gate } from '../../commands/table.js';
+import { gate } from '../../commands/core/command-table.js';
 import type { Payload } from './payload.js';
 
 export interface Ordered {

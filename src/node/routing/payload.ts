@@ -1,6 +1,6 @@
 /**
  * What a node asks of the leader of a slot's group, and how it is written between nodes: as a list of commands, like a command group in the log
- * (slot/model/group-codec.ts). The commands of a client that has watched keys of the slot are preceded by
+ * (slot/model/request-body-codec.ts). The commands of a client that has watched keys of the slot are preceded by
  *
  *     WATCH token key ...        one for each WATCH
  *
@@ -13,17 +13,18 @@
  *
  * The older release 859279b uses the same encoding.
  */
-import { FormatError } from '../../bytes.js';
-import type { CommandGroup, Group, WatchedKeys } from '../../slot/model/group.js';
+
+import type { CommandGroup, Group, WatchedKeys } from '../../slot/model/request-body.js';
 import {
   readCommands,
   userOf,
   withoutUser,
   withUser,
   writtenCommands,
-} from '../../slot/model/group-codec.js';
-import type { Argv } from '../../slot/model/machine.js';
-import type { TableCommand, Unit, Watched } from './unit.js';
+} from '../../slot/model/request-body-codec.js';
+import type { Argv } from '../../slot/model/state-machine.js';
+import { FormatError } from '../../util/bytes.js';
+import type { TableCommand, Unit, Watched } from './dist-txn.js';
 
 export type Payload = Group | Unit;
 

@@ -4,10 +4,11 @@
  * While too many large replies to a peer are unsent, its reads wait. Other peers are still served, and so are that peer's writes, whose replies
  * are short, unless a read of the same session is queued before them.
  */
-import { invariant } from '../../assert.js';
-import { Queue } from '../../queue.js';
+
 import type { FairScheduler } from '../../resp/fair-scheduler.js';
-import type { NodeId } from '../../rpc/transport.js';
+import type { NodeId } from '../../rpc/transport/transport.js';
+import { invariant } from '../../util/assert.js';
+import { Queue } from '../../util/queue.js';
 
 /**
  * Memory that one peer's waiting requests may hold; further ones are refused. The peer's own limits don't bound it: a peer that stops taking

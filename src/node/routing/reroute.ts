@@ -2,17 +2,18 @@
  * Where a command goes after a slot has refused it because a split or merge had moved some or all of its keys. When it goes there is decided by
  * its session's queue (session-queue.ts).
  */
-import { invariant } from '../../assert.js';
+
 import type { TableInfo } from '../../cluster/topology.js';
-import type { Args } from '../../commands/command.js';
-import { gate, isWrite, type Request } from '../../commands/table.js';
-import { intervalOf, intervalOfGroup } from '../../slot/model/layout.js';
+import type { Args } from '../../commands/core/command-spec.js';
+import { gate, isWrite, type Request } from '../../commands/core/command-table.js';
 import { type Interval, isBefore, isSame, overlapOf } from '../../slot/model/position.js';
-import { walkRange } from './range-walk.js';
+import { intervalOf, intervalOfGroup } from '../../slot/model/table-layout.js';
+import { invariant } from '../../util/assert.js';
+import { walkRange } from './range-scan.js';
 import { MOVED, type RoutedCommand, type RouteOutcome, type RouteRequest } from './route.js';
 import type { Router } from './router.js';
-import { replyWithin, scanReply, scanWithin, slotOfCursor, slotsWith } from './scan-road.js';
-import { gather, merge, type Plan, planOf } from './scatter.js';
+import { replyWithin, scanReply, scanWithin, slotOfCursor, slotsWith } from './scan-routing.js';
+import { gather, merge, type Plan, planOf } from './scatter-gather.js';
 
 /** Pause before a command is rerouted a second time, while the topology here still shows its slot unchanged. */
 export const REROUTE_PAUSE_MS = 20;

@@ -1,8 +1,8 @@
 /** What a session asks of a slot, and how that ends. */
 
 import type { TableInfo } from '../../cluster/topology.js';
-import type { Args, CommandRow } from '../../commands/command.js';
-import type { Request } from '../../commands/table.js';
+import type { Args, CommandRow } from '../../commands/core/command-spec.js';
+import type { Request } from '../../commands/core/command-table.js';
 import type { Reply } from '../../resp/reply.js';
 import type { LogPlace } from '../../slot/apply/applier.js';
 import type { Interval } from '../../slot/model/position.js';
@@ -24,7 +24,7 @@ export interface RouteRequest {
   /** Try this node's own replica first, if it has one. For reads only. */
   readonly here: boolean;
   readonly group: Payload;
-  /** Set for a blocking command: the number of this part of the client's call (clients/blocked/call.ts). */
+  /** Set for a blocking command: the number of this part of the client's call (node/clients/blocked/blocked-call.ts). */
   readonly waits?: number;
   /** The interval of keys that this node believes the slot to have; only for a table that has been split. */
   readonly meant?: Interval | undefined;

@@ -1,20 +1,20 @@
 /** What the queues of all sessions on a node share (session-queue.ts): its own slots, the way to other nodes, and the leaders that it knows. */
 
-import type { Env } from '../../env.js';
+import type { Env } from '../../runtime/env.js';
 import type { Interval } from '../../slot/model/position.js';
-import type { Tracer } from '../measures/tracer.js';
-import type { RouterSettings } from '../world/settings.js';
-import type { TopologyView } from '../world/topology.js';
+import type { RouterSettings } from '../config/settings.js';
+import type { Tracer } from '../stats/tracer.js';
+import type { TopologyView } from '../topology/topology-view.js';
 import type { Forwarder, LocalSlots } from './forwarder.js';
-import { SharedWalks } from './keys-walk.js';
-import type { Leaders } from './leaders.js';
+import { SharedWalks } from './keys-scan.js';
+import type { Leaders } from './leader-cache.js';
 
 /** The node whose clients' commands are routed. */
 export interface RoutingNode {
   readonly nodeId: number;
   topology(): Pick<TopologyView, 'epoch' | 'layout' | 'tableById' | 'meantBy'>;
   publishedTopology(): Pick<TopologyView, 'isGone'>;
-  /** Reports the range with which a group rejected a request that was sent in this epoch (world/routing-topology.ts). */
+  /** Reports the range with which a group rejected a request that was sent in this epoch (node/topology/routing-topology.ts). */
   rangeReported(groupId: number, range: Interval, epoch: number): void;
 }
 

@@ -18,17 +18,17 @@
  * one refuses. The queue's length is bounded by the connection's limit (`requestsInFlightMax`, resp/limits.ts).
  */
 
-import { invariant } from '../../assert.js';
-import type { Timer } from '../../env.js';
 import type { Reply } from '../../resp/reply.js';
+import type { Timer } from '../../runtime/env.js';
 import type { LogPlace } from '../../slot/apply/applier.js';
-import type { Group } from '../../slot/model/group.js';
-import { HASH_SLOTS } from '../../slot/model/hash.js';
+import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
 import type { Interval } from '../../slot/model/position.js';
+import type { Group } from '../../slot/model/request-body.js';
 import type { Outcome } from '../../slot/requests/request.js';
-import type { FollowedRequest } from '../measures/tracer.js';
+import { invariant } from '../../util/assert.js';
+import type { FollowedRequest } from '../stats/tracer.js';
 import type { ForwardedRequest, ForwardOutcome, Leadership, ReadReplies } from './forwarder.js';
-import { same } from './leaders.js';
+import { same } from './leader-cache.js';
 import { isOvertaken, type Newest, NONE, overtaken } from './overtaken.js';
 import type { Payload } from './payload.js';
 import { newRoute, REROUTE_PAUSE_MS } from './reroute.js';

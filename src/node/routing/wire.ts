@@ -6,7 +6,7 @@
  *     execute  varint expectedTerm | varint remainingMs | text session | u8 read/write | u8 form | commands | if form 3: varint part
  *              form: 0 lone, 1 atomic, 2 lone and its reply may come in parts, 3 like 2 for a blocking command
  *              flag 32 in form: the interval of keys that the request is meant for follows (slot/model/position.ts)
- *              flag 16 in form: 24 bytes of trace context come last (measures/tracer.ts)
+ *              flag 16 in form: 24 bytes of trace context come last (node/stats/tracer.ts)
  *     leader   nothing more
  *     removalProof  varint memberId | varint term, the member's own
  *     acks     varint index | varint term, of an entry | varint needed | varint remainingMs
@@ -25,15 +25,15 @@
  * A request is executed where it arrives or refused: it is never forwarded again, so hops are bounded by construction.
  */
 
-import { ByteReader, ByteWriter, FormatError } from '../../bytes.js';
-import { FOREIGN_KEYS, FUNCTION_NOT_FOUND, NO_SCRIPT } from '../../commands/errors.js';
+import { FOREIGN_KEYS, FUNCTION_NOT_FOUND, NO_SCRIPT } from '../../commands/core/errors.js';
 import type { MemberId } from '../../raft/message.js';
 import { type ErrorKind, error, type Reply } from '../../resp/reply.js';
 import type { LogPlace } from '../../slot/apply/applier.js';
-import { decodeArgv, decodeList, encodeArgv } from '../../slot/model/lists.js';
+import { decodeArgv, decodeList, encodeArgv } from '../../slot/model/list-codec.js';
 import { decodeInterval, encodeInterval, type Interval } from '../../slot/model/position.js';
 import type { RefusalReason } from '../../slot/requests/request.js';
-import { CONTEXT_BYTES } from '../measures/tracer.js';
+import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
+import { CONTEXT_BYTES } from '../stats/tracer.js';
 import { decodePayload, encodePayload, isAtomic, type Payload } from './payload.js';
 
 const VERSION = 1;

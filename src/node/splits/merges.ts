@@ -6,19 +6,20 @@
  * 2. Writes to both wait until all logged entries are applied. Then the target logs which source it expects. From now on the members of both
  *    are frozen: a target replica without a source replica on its node could not merge.
  * 3. The source logs `leave`, naming the target. It never changes after that, and requests for its keys wait.
- * 4. The target logs the merge. Each replica carries it out with the source's replica on its node (reshaped-replicas.ts), and the waiting
+ * 4. The target logs the merge. Each replica carries it out with the source's replica on its node (split-merge-applier.ts), and the waiting
  *    requests are rerouted.
  *
  * If a step can't be taken in time, the attempt ends; the node that leads later resumes from what the logs say.
  */
-import { nodeOf } from '../../slot/model/descriptor.js';
-import { keptUnits } from '../../slot/model/kept-units.js';
+
+import type { Step } from '../../slot/model/internal-commands.js';
 import { areAdjacent, contains, joined } from '../../slot/model/position.js';
-import type { Step } from '../../slot/model/steps.js';
-import { hasCaughtUp } from '../world/membership-plan.js';
-import type { NodeSlot } from '../world/node-slot.js';
+import { nodeOf } from '../../slot/model/replica-descriptor.js';
+import { keptUnits } from '../../slot/txn/txn-records.js';
+import type { NodeSlot } from '../node-slot.js';
+import { hasCaughtUp } from '../topology/membership-plan.js';
+import type { WhileLeading } from './leadership-guard.js';
 import { HELD_MS_MAX, LOCKS_MS_MAX, WRITE_MS_MAX } from './splits.js';
-import type { WhileLeading } from './while-leading.js';
 
 /** The clock and the limit by which members count as alive. */
 export interface AliveClock {

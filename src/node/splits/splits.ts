@@ -5,22 +5,22 @@
  *    their pages copied.
  * 2. The slot makes new units wait, and the units that hold locks finish.
  * 3. Writes wait, not yet logged, until all logged entries are applied; then the split is logged. Each replica hands the rows over
- *    (handovers.ts), and the waiting requests are rerouted.
+ *    (reassign-rows.ts), and the waiting requests are rerouted.
  *
- * If a step can't be taken in time or the leader dies, everything is released, and a later attempt starts over (slot-changes.ts).
+ * If a step can't be taken in time or the leader dies, everything is released, and a later attempt starts over (split-merge-scheduler.ts).
  */
 import type { Cut } from '../../cluster/topology.js';
-import { type Env, pause } from '../../env.js';
-import type { Checkpointer } from '../../slot/checkpoint/checkpoint.js';
-import { memberOf, nodeOf } from '../../slot/model/descriptor.js';
-import { stepGroup } from '../../slot/model/group.js';
-import { keyOf } from '../../slot/model/keys.js';
+import { type Env, pause } from '../../runtime/env.js';
+import type { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
+import type { Step } from '../../slot/model/internal-commands.js';
+import { keyOf } from '../../slot/model/key-encoding.js';
 import { isBefore, type Position } from '../../slot/model/position.js';
-import type { Step } from '../../slot/model/steps.js';
-import { Survey } from '../../slot/state/survey.js';
+import { memberOf, nodeOf } from '../../slot/model/replica-descriptor.js';
+import { stepGroup } from '../../slot/model/request-body.js';
+import { Survey } from '../../slot/state/split-key-count.js';
 import type { ViewableEngine } from '../../storage/engine/read-view.js';
-import type { NodeSlot } from '../world/node-slot.js';
-import type { WhileLeading } from './while-leading.js';
+import type { NodeSlot } from '../node-slot.js';
+import type { WhileLeading } from './leadership-guard.js';
 
 export interface SplitParts {
   readonly env: Env;
@@ -28,7 +28,7 @@ export interface SplitParts {
   readonly checkpointer: Checkpointer;
 }
 
-/** How long to wait for units to release their locks. Then the attempt ends, and another follows (slot-changes.ts). */
+/** How long to wait for units to release their locks. Then the attempt ends, and another follows (split-merge-scheduler.ts). */
 export const LOCKS_MS_MAX = 2000;
 /** Limit on each wait for the log to be applied, during which clients' writes are held. */
 export const HELD_MS_MAX = 1000;

@@ -1,7 +1,7 @@
 /** Describes diverged replicas to operators, in `talus status` and `talus verify`. Pure. */
 import type { Mismatch } from '../../cluster/consistency.js';
-import { slotOfGroup } from '../../slot/model/layout.js';
-import type { Risk } from '../copies/risks.js';
+import { slotOfGroup } from '../../slot/model/table-layout.js';
+import type { Risk } from '../health/risks.js';
 import type { State } from '../model.js';
 
 /** One risk for each slot of which a node reports a mismatch. A mismatch without a majority takes precedence. */

@@ -8,10 +8,10 @@ import { NEW_PASS, type Pass, type PassRequest } from '../../cluster/consistency
 import { CONSISTENCY_CHECK_LEVEL } from '../../cluster/features.js';
 import { desiredNodeIds } from '../../cluster/group-members.js';
 import type { GroupInfo, NodeInfo, TableInfo } from '../../cluster/topology.js';
-import { type Env, every, pause } from '../../env.js';
-import type { VerifyProblem, VerifyResponse } from '../../rpc/verify-wire.js';
-import { intervalOf, slotOfGroup } from '../../slot/model/layout.js';
+import type { VerifyProblem, VerifyResponse } from '../../rpc/admin/verify-wire.js';
+import { type Env, every, pause } from '../../runtime/env.js';
 import { textOf } from '../../slot/model/position.js';
+import { intervalOf, slotOfGroup } from '../../slot/model/table-layout.js';
 import { PmError } from '../errors.js';
 import { featureLevelOf, type State } from '../model.js';
 import { describeMismatch, nodeNames } from './mismatches.js';

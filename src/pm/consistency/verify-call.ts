@@ -1,13 +1,13 @@
 /** The gRPC handler of the admin API's Verify call. A PM that does not lead relays the leading PM's stream. */
 import type { handleServerStreamingCall, ServerWritableStream, ServiceDefinition } from '@grpc/grpc-js';
-import type { Env } from '../../env.js';
-import { ConsistencyClient } from '../../rpc/consistency-service.js';
-import { hostPort, type Security } from '../../rpc/credentials.js';
-import { GrpcClient } from '../../rpc/grpc-client.js';
-import type { VerifyRequest, VerifyResponse } from '../../rpc/verify-wire.js';
+import type { VerifyRequest, VerifyResponse } from '../../rpc/admin/verify-wire.js';
+import { GrpcClient } from '../../rpc/grpc/grpc-client.js';
+import { hostPort, type Security } from '../../rpc/security/credentials.js';
+import { ConsistencyClient } from '../../rpc/services/consistency-service.js';
+import type { Env } from '../../runtime/env.js';
 import { PmError } from '../errors.js';
 import type { Manager } from '../manager.js';
-import type { Calls } from '../services/calls.js';
+import type { Calls } from '../services/call-dispatcher.js';
 import { Verification, type VerificationDeps } from './verification.js';
 
 export interface VerifyCallDeps {

@@ -9,8 +9,8 @@
  */
 import { isUnreachable, type NodeHealth, type UnreachablePeer } from '../../cluster/node-health.js';
 import type { DamagedMember, ReplicaReport } from '../../cluster/topology.js';
-import type { CopiesView } from '../copies/quorum.js';
 import { ALIVE_MS, type LeaderView, type NodeRegistry } from '../nodes/registry.js';
+import type { CopiesView } from '../replicas/quorum.js';
 
 export class HealthView implements CopiesView {
   /** The observations of the nodes that have a session. Nodes of earlier versions send none. */

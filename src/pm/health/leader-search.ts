@@ -6,11 +6,11 @@
  */
 import { desiredNodeIds } from '../../cluster/group-members.js';
 import { isManagerTable } from '../../cluster/manager-table.js';
-import { type Env, every, type Timer } from '../../env.js';
-import { type AdminCluster, adminService } from '../../rpc/admin-wire.js';
-import { type CallerSecurity, GrpcClient } from '../../rpc/grpc-client.js';
-import { managerAddresses } from '../../rpc/manager-addresses.js';
-import type { Leadership } from '../leader.js';
+import { type AdminCluster, adminService } from '../../rpc/admin/admin-wire.js';
+import { type CallerSecurity, GrpcClient } from '../../rpc/grpc/grpc-client.js';
+import { managerAddresses } from '../../rpc/placement/manager-addresses.js';
+import { type Env, every, type Timer } from '../../runtime/env.js';
+import type { Leadership } from '../leadership.js';
 import type { State } from '../model.js';
 
 const SEARCH_EVERY_MS = 2000;

@@ -3,9 +3,9 @@
  * of their slots already name them.
  */
 import type { NodeInfo } from '../../cluster/topology.js';
-import { hostPort } from '../../rpc/credentials.js';
-import type { Risk } from '../copies/risks.js';
+import { hostPort } from '../../rpc/security/credentials.js';
 import type { HealthView } from './health-view.js';
+import type { Risk } from './risks.js';
 
 const NODES_NAMED_MAX = 8;
 

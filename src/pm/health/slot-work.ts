@@ -4,9 +4,9 @@
  */
 import { desiredMembers, hasMember, isAsDesired } from '../../cluster/group-members.js';
 import type { GroupInfo, TableInfo } from '../../cluster/topology.js';
-import { maxOf } from '../../lists.js';
-import type { CopiesView } from '../copies/quorum.js';
+import { maxOf } from '../../util/lists.js';
 import type { State } from '../model.js';
+import type { CopiesView } from '../replicas/quorum.js';
 
 export interface SlotWork {
   readonly kind: 'split' | 'merge' | 'membership change' | 'rebuild';

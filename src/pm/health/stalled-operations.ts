@@ -6,12 +6,12 @@
  * its leader, or a snapshot that gets further than any earlier attempt. Snapshots queue up, so work also counts as progressing while other work
  * on its nodes does. An operator's request progresses when the work on its slots does.
  */
-import { maxOf } from '../../lists.js';
-import type { Risk } from '../copies/risks.js';
+import { maxOf } from '../../util/lists.js';
 import { groupsOf, type State } from '../model.js';
-import { isOfSlots, isRunning, type Operation } from '../moves/operation.js';
-import { operationView } from '../moves/views.js';
+import { isOfSlots, isRunning, type Operation } from '../operations/operation.js';
+import { operationView } from '../operations/views.js';
 import type { HealthView } from './health-view.js';
+import type { Risk } from './risks.js';
 import { type SlotWork, unfinishedWork } from './slot-work.js';
 
 export const STALLED_AFTER_MS = 60_000;

@@ -4,9 +4,10 @@
  * A clone looks exactly like a restart, since it has the node's key and the next start number. So before a new start or address is recorded, the
  * manager asks the recorded address whether the node is still running there. If that address doesn't answer, the newcomer is accepted.
  */
-import type { ExchangeResponse } from '../../rpc/address-service.js';
-import { cloneRejection } from '../../rpc/boots.js';
-import { hostPort } from '../../rpc/credentials.js';
+
+import { hostPort } from '../../rpc/security/credentials.js';
+import type { ExchangeResponse } from '../../rpc/services/address-service.js';
+import { cloneRejection } from '../../rpc/transport/known-boots.js';
 import { PmError } from '../errors.js';
 import type { State } from '../model.js';
 import type { Registration } from './registration.js';

@@ -2,10 +2,10 @@
  * How nodes register. PM recognizes a node by its key, and an older copy of its data folder by its start number.
  */
 
-import { invariant } from '../../assert.js';
 import { FIRST_LEVEL, SPLITS_LEVEL, USERS_LEVEL } from '../../cluster/features.js';
 import { isManagerTable } from '../../cluster/manager-table.js';
 import type { Boot, NodeInfo } from '../../cluster/topology.js';
+import { invariant } from '../../util/assert.js';
 import { PmError } from '../errors.js';
 import { type Change, isReshaped, type NodeRecord, type RemovedNode, type State } from '../model.js';
 
@@ -24,7 +24,7 @@ export interface Registration {
 }
 
 /**
- * The record of the node that registers; undefined for a new one. Throws when it can't be that node. Recovered metadata (home/founding.ts) has no
+ * The record of the node that registers; undefined for a new one. Throws when it can't be that node. Recovered metadata (pm/initial-metadata.ts) has no
  * keys: there a node is recognized by its id, and its first registration supplies the key.
  */
 export function knownNode(state: State, from: Omit<Registration, 'address'>): NodeRecord | undefined {

@@ -16,10 +16,10 @@ import type {
   Topology,
   TransferOrder,
 } from '../../cluster/topology.js';
-import { type Env, pause } from '../../env.js';
-import { maxOf } from '../../lists.js';
-import { BusySlots } from '../slots/busy-slots.js';
-import { LastingLoads, SlotLoads } from './loads.js';
+import { type Env, pause } from '../../runtime/env.js';
+import { maxOf } from '../../util/lists.js';
+import { BusySlots } from '../slots/utilization.js';
+import { LastingLoads, SlotLoads } from './slot-loads.js';
 
 export const ALIVE_MS = 5000;
 /** The longest wait for nodes to report a new topology's epoch. */
@@ -107,7 +107,7 @@ export class NodeRegistry {
 
   report(report: NodeReport): void {
     const node = this.entryOf(report.nodeId);
-    // A report without changes of replicas has the same array object as the last one (rpc/report-news.ts).
+    // A report without changes of replicas has the same array object as the last one (rpc/placement/report-delta.ts).
     const isNews = !node.hasReported || node.report?.replicas !== report.replicas;
     node.report = report;
     node.hasReported = true;

@@ -2,19 +2,19 @@
  * Taking a node out of the cluster: first its replicas go to others, then its record is marked as removed. Pure.
  *
  * PM changes only the desired members: the groups' leaders add the new ones, fill them and remove the old ones, as for any other
- * change of members. A group that has lost its majority could not follow: that is refused (copies/quorum.ts).
+ * change of members. A group that has lost its majority could not follow: that is refused (pm/replicas/quorum.ts).
  */
 
-import { invariant } from '../../assert.js';
 import { desiredNodeIds } from '../../cluster/group-members.js';
 import { isManagerTable, userTables } from '../../cluster/manager-table.js';
 import type { GroupInfo, NodeInfo, TableInfo } from '../../cluster/topology.js';
-import { fewerManagerCopies } from '../copies/manager-slot.js';
-import { type CopiesView, copiesLeft, refuseWithoutMajority } from '../copies/quorum.js';
-import { planResize } from '../copies/resize.js';
+import { invariant } from '../../util/assert.js';
 import { PmError } from '../errors.js';
 import { type Change, groupsOf, type State, takesCopies } from '../model.js';
-import { isOnMachineOf, placesOf, replicasByNode } from '../plan.js';
+import { isOnMachineOf, placesOf, replicasByNode } from '../replica-placement.js';
+import { fewerManagerCopies } from '../replicas/metadata-replicas.js';
+import { type CopiesView, copiesLeft, refuseWithoutMajority } from '../replicas/quorum.js';
+import { planResize } from '../replicas/resize.js';
 import { withMembers } from '../tables.js';
 
 /** What nodes have reported. */

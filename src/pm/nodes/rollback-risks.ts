@@ -1,6 +1,6 @@
 /** The risks that follow from a rolled-back disk, for `talus status`. Pure. */
 import { isLostCommits } from '../../cluster/lost-commits.js';
-import type { Risk } from '../copies/risks.js';
+import type { Risk } from '../health/risks.js';
 import type { State } from '../model.js';
 import type { NodeRegistry } from './registry.js';
 

@@ -16,14 +16,14 @@ import type {
   TransferLeaderRequest,
   TransferLeaderResponse,
   UpdateTableRequest,
-} from '../../rpc/admin-wire.js';
-import { packageVersion } from '../../rpc/package-root.js';
+} from '../../rpc/admin/admin-wire.js';
+import { packageVersion } from '../../rpc/grpc/package-root.js';
 import { PmError } from '../errors.js';
 import { HealthView } from '../health/health-view.js';
 import type { Manager } from '../manager.js';
 import { tableNamed } from '../model.js';
-import { moveHandlers } from '../moves/handlers.js';
-import { type Calls, READ, WRITE } from './calls.js';
+import { moveHandlers } from '../operations/handlers.js';
+import { type Calls, READ, WRITE } from './call-dispatcher.js';
 import { clusterView, nodeViews, slotViews, tableView } from './views.js';
 
 function clusterOf(manager: Manager, slotsMax: number): AdminCluster {

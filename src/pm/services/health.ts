@@ -8,13 +8,13 @@
 import { collectDefaultMetrics, Gauge, Registry } from 'prom-client';
 import { userTables } from '../../cluster/manager-table.js';
 import type { GroupInfo, NodeInfo } from '../../cluster/topology.js';
-import type { Verdict } from '../../rpc/ops-http.js';
-import { missingCopies } from '../copies/risks.js';
+import type { Verdict } from '../../rpc/http/ops-http.js';
 import { HealthView } from '../health/health-view.js';
 import { failedLinks } from '../health/network-risks.js';
-import { markText } from '../home/mark.js';
-import type { Leadership } from '../leader.js';
+import { missingCopies } from '../health/risks.js';
+import type { Leadership } from '../leadership.js';
 import type { Manager } from '../manager.js';
+import { markText } from '../migration/migration-state.js';
 
 export interface Health {
   health(): Verdict;

@@ -1,10 +1,10 @@
 /**
  * Chooses the name of a joining machine. A reinstalled machine gets the name of the node that it replaces, which also makes PM give it that node's
- * replicas at once (copies/repairs.ts). Any other machine gets a unique name: its host name, with a number appended if necessary.
+ * replicas at once (pm/replicas/dead-node-replacement.ts). Any other machine gets a unique name: its host name, with a number appended if necessary.
  */
 import type { NodeInfo } from '../../cluster/topology.js';
 import type { JoinRequest } from '../../join/join-wire.js';
-import { maxOf } from '../../lists.js';
+import { maxOf } from '../../util/lists.js';
 import { PmError } from '../errors.js';
 
 export interface JoinMembers {

@@ -1,5 +1,5 @@
 /**
- * Lets new machines in: talus.join.v1.JoinService. It is the only service open to callers without a certificate (rpc/grpc-listener.ts).
+ * Lets new machines in: talus.join.v1.JoinService. It is the only service open to callers without a certificate (rpc/grpc/grpc-listener.ts).
  */
 import { readFile } from 'node:fs/promises';
 import {
@@ -9,14 +9,14 @@ import {
   status,
   type UntypedServiceImplementation,
 } from '@grpc/grpc-js';
+import { refusalOf } from '../../join/join-token.js';
 import { type JoinRequest, type JoinResponse, joinService } from '../../join/join-wire.js';
-import { refusalOf } from '../../join/ticket.js';
-import { adminService } from '../../rpc/admin-wire.js';
-import { moveService } from '../../rpc/move-client.js';
-import { placementService } from '../../rpc/placement-wire.js';
-import { decodeText, readSecretFile } from '../../written-by-people.js';
+import { adminService } from '../../rpc/admin/admin-wire.js';
+import { moveService } from '../../rpc/admin/move-client.js';
+import { placementService } from '../../rpc/placement/placement-wire.js';
+import { decodeText, readSecretFile } from '../../runtime/config-parsing.js';
 import { PmError } from '../errors.js';
-import { Calls, type CallsOptions, READ } from './calls.js';
+import { Calls, type CallsOptions, READ } from './call-dispatcher.js';
 import { type JoinMembers, JoinNames } from './join-names.js';
 
 /** The settings that name the cluster's secrets. */

@@ -19,15 +19,15 @@ import {
   type RegisterRequest,
   type SessionRequest,
   type SessionResponse,
-} from '../../rpc/placement-wire.js';
-import { KnownReplicas, type ReportNews } from '../../rpc/report-news.js';
-import { decodeUser, plainAddress, plainBoot } from '../../rpc/topology-wire.js';
+} from '../../rpc/placement/placement-wire.js';
+import { KnownReplicas, type ReportNews } from '../../rpc/placement/report-delta.js';
+import { decodeUser, plainAddress, plainBoot } from '../../rpc/placement/topology-wire.js';
 import { PmError } from '../errors.js';
 import type { Manager } from '../manager.js';
 import { type IdentifyNode, rejectClone } from '../nodes/clones.js';
 import type { NodeSession } from '../nodes/registry.js';
 import { TopologyMessages } from '../topology-messages.js';
-import { type Calls, OWN } from './calls.js';
+import { type Calls, OWN } from './call-dispatcher.js';
 
 export interface PlacementOptions {
   readonly manager: Manager;

@@ -12,20 +12,20 @@ import type {
   AdminRisk,
   AdminSlot,
   AdminTable,
-} from '../../rpc/admin-wire.js';
-import { encodeRole } from '../../rpc/placement-wire.js';
-import { encodeMode } from '../../rpc/topology-wire.js';
-import { hashRangeOf, intervalOf, isByRange } from '../../slot/model/layout.js';
+} from '../../rpc/admin/admin-wire.js';
+import { encodeRole } from '../../rpc/placement/placement-wire.js';
+import { encodeMode } from '../../rpc/placement/topology-wire.js';
 import { textOf } from '../../slot/model/position.js';
-import { wantedCopies } from '../copies/count.js';
-import { isRecoverable } from '../copies/quorum.js';
-import { missingCopies } from '../copies/risks.js';
+import { hashRangeOf, intervalOf, isByRange } from '../../slot/model/table-layout.js';
 import { HealthView } from '../health/health-view.js';
+import { missingCopies } from '../health/risks.js';
 import { groupsOf, type State } from '../model.js';
 import type { NodeRegistry } from '../nodes/registry.js';
 import { countedOn } from '../nodes/removal.js';
-import { WHOLE_TEXTS } from '../slots/best-cut.js';
-import type { Growth } from '../slots/growth.js';
+import { isRecoverable } from '../replicas/quorum.js';
+import { wantedCopies } from '../replicas/replica-count.js';
+import type { Growth } from '../slots/auto-split.js';
+import { WHOLE_TEXTS } from '../slots/load-split-key.js';
 
 export function clusterView(
   state: State,

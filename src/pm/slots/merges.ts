@@ -5,23 +5,24 @@
  * the source (`guestId`). Each replica of the target absorbs the source's replica on the same node, so PM first moves the source's replicas to the
  * target's nodes.
  */
-import { invariant } from '../../assert.js';
+
 import { changingGroups } from '../../cluster/changing-groups.js';
 import { desiredNodeIds, isAsDesired } from '../../cluster/group-members.js';
 import type { GroupInfo, Merge, TableInfo } from '../../cluster/topology.js';
+import { compared, joined, textOf } from '../../slot/model/position.js';
 import {
   intervalOf,
   intervalOfGroup,
   slotAfter,
   slotOfGroup,
   withoutSource,
-} from '../../slot/model/layout.js';
-import { compared, joined, textOf } from '../../slot/model/position.js';
+} from '../../slot/model/table-layout.js';
+import { invariant } from '../../util/assert.js';
 import { PmError } from '../errors.js';
 import { type Change, type State, slotNamed, tableNamed } from '../model.js';
 import type { NodesView } from '../nodes/removal.js';
 import { withMembers } from '../tables.js';
-import { asChosen, type LeadersView, requireUnchanging, sizeOf } from './cuts.js';
+import { asChosen, type LeadersView, requireUnchanging, sizeOf } from './splits.js';
 
 /** Merges of one table at a time. */
 const MERGES_AT_ONCE = 4;

@@ -8,9 +8,9 @@
 
 import { dirname } from 'node:path';
 import { ClassicLevel } from 'classic-level';
-import { invariant } from '../../assert.js';
-import type { Env } from '../../env.js';
-import { syncFolder } from '../../sync-folder.js';
+import type { Env } from '../../runtime/env.js';
+import { invariant } from '../../util/assert.js';
+import { syncFolder } from '../../util/sync-directory.js';
 import {
   type Campaign,
   type CampaignHandlers,

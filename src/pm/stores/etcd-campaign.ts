@@ -5,7 +5,7 @@
  * revision. When the key was deleted by hand, or a restore put another PM's there, the watch reports it, and the campaign begins anew.
  */
 import type { Etcd3, Lease } from 'etcd3';
-import type { Env, Timer } from '../../env.js';
+import type { Env, Timer } from '../../runtime/env.js';
 import {
   type Campaign,
   type CampaignHandlers,

@@ -1,6 +1,6 @@
 /** Options and error messages of calls to etcd. */
 import type { IOptions } from 'etcd3';
-import type { Env } from '../../env.js';
+import type { Env } from '../../runtime/env.js';
 import { StoreError } from '../store.js';
 
 export interface EtcdStoreOptions {

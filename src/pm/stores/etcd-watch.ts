@@ -5,7 +5,7 @@
  * It uses etcd's Watch call itself. etcd3's watcher throws from inside a stream's events when it doesn't expect an answer, and
  * nothing could catch that.
  */
-import type { Env, Timer } from '../../env.js';
+import type { Env, Timer } from '../../runtime/env.js';
 import type { StoreChange, StoreView, Watch, WatchHandlers } from '../store.js';
 
 interface WatchResponse {

@@ -15,8 +15,8 @@
  */
 
 import { Etcd3 } from 'etcd3';
-import type { Env } from '../../env.js';
-import { pushAll } from '../../lists.js';
+import type { Env } from '../../runtime/env.js';
+import { pushAll } from '../../util/lists.js';
 import type {
   Campaign,
   CampaignHandlers,

@@ -3,7 +3,7 @@
  * these records on a disk, and the store in the nodes saves them in a slot.
  */
 
-import type { Env } from '../../env.js';
+import type { Env } from '../../runtime/env.js';
 import type {
   StoreChange,
   StoreCompare,

@@ -2,8 +2,8 @@
  * Opens the metadata store that the configuration names.
  */
 import { join } from 'node:path';
-import type { Env } from '../../env.js';
-import { readSecretFile } from '../../written-by-people.js';
+import { readSecretFile } from '../../runtime/config-parsing.js';
+import type { Env } from '../../runtime/env.js';
 import type { PmConfig } from '../config.js';
 import type { MetadataStore } from '../store.js';
 import { EmbeddedStore } from './embedded.js';

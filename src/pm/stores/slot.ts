@@ -10,7 +10,7 @@
  *
  * A manager without a replica here never leads; it knows the address of the one that does.
  */
-import { invariant } from '../../assert.js';
+
 import {
   decodeRow,
   keyOfRow,
@@ -21,7 +21,8 @@ import {
   REVISION_ROW,
   revisionOf,
 } from '../../cluster/metadata-slot.js';
-import { type Env, pause, type Timer } from '../../env.js';
+import { type Env, pause, type Timer } from '../../runtime/env.js';
+import { invariant } from '../../util/assert.js';
 import {
   type Campaign,
   type CampaignHandlers,

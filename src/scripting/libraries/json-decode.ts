@@ -3,11 +3,11 @@
  *
  * It doesn't recurse, as encoding. A text ends at a zero byte, behind it or in it.
  */
-import type { Host } from '../host.js';
+import type { Host } from '../lua-host.js';
 import type { LuaState } from '../vm/lua-vm.js';
 import type { JsonSettings } from './json-settings.js';
 import { scanNumber } from './numbers.js';
-import { Output } from './output.js';
+import { Output } from './output-buffer.js';
 
 /** A token's name, or the error in the text there. No rule expects an error, so it ends up in the message. */
 type Token = string;

@@ -1,9 +1,9 @@
 /** cjson.encode, without recursion: a table that holds itself ends at the bound of nesting, not at that of the stack. */
-import type { Host } from '../host.js';
+import type { Host } from '../lua-host.js';
 import { type LuaState, TYPE } from '../vm/lua-vm.js';
 import type { JsonSettings } from './json-settings.js';
 import { printed } from './numbers.js';
-import { Output } from './output.js';
+import { Output } from './output-buffer.js';
 
 const out = new Output();
 

@@ -1,5 +1,5 @@
 /** Settings of cjson that a script may change. They hold for that run, or for a module of its own (`cjson.new`). */
-import type { Host } from '../host.js';
+import type { Host } from '../lua-host.js';
 import { type LuaState, TYPE } from '../vm/lua-vm.js';
 
 export interface JsonSettings {

@@ -1,5 +1,5 @@
 /** cjson, as in Redis: `encode`, `decode` and their settings. */
-import type { Host, Library } from '../host.js';
+import type { Host, Library } from '../lua-host.js';
 import { GLOBALS, type LuaState } from '../vm/lua-vm.js';
 import { decodeJson } from './json-decode.js';
 import { encodeJson } from './json-encode.js';

@@ -1,8 +1,8 @@
 /** cmsgpack: MessagePack as Redis' library writes and reads it. */
-import type { Host, Library } from '../host.js';
+import type { Host, Library } from '../lua-host.js';
 import { type LuaState, TYPE } from '../vm/lua-vm.js';
 import { Unpacker } from './message-unpack.js';
-import { Output } from './output.js';
+import { Output } from './output-buffer.js';
 
 /** Deeper tables are written as nil. */
 const NESTING_MAX = 16;

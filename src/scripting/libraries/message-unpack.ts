@@ -1,5 +1,5 @@
 /** Reads MessagePack from a text in the VM's memory, without recursion: input may nest to any depth. */
-import type { Host } from '../host.js';
+import type { Host } from '../lua-host.js';
 import type { LuaState } from '../vm/lua-vm.js';
 
 interface Open {

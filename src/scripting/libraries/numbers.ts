@@ -4,7 +4,7 @@
  * Most are printed here: where the shortest text that tells a number has few enough digits, `%.14g` prints the same. The others are left to
  * the VM's own C library, whose last digit may differ from JavaScript's.
  */
-import type { Host } from '../host.js';
+import type { Host } from '../lua-host.js';
 import { type LuaState, REGISTRY } from '../vm/lua-vm.js';
 
 /** The registry's index of the original `string.format`. */

@@ -3,7 +3,7 @@
  *
  * Where the script sets none, the seed comes from the run's dice, which are the same on all replicas.
  */
-import type { Host, Library } from '../host.js';
+import type { Host, Library } from '../lua-host.js';
 
 const PART = 2 ** 24;
 /** 0x5DEECE66D in two parts. */

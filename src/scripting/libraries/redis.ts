@@ -1,9 +1,9 @@
 /** The table `redis` of a script: commands, their replies, and Redis' functions for its log and its replicas. */
-import { followsRedis74 } from '../../commands/levels.js';
+import { followsRedis74 } from '../../commands/core/feature-levels.js';
 import { formatDouble } from '../../resp/number.js';
 import type { Reply } from '../../resp/reply.js';
-import type { Host, Library, Surroundings } from '../host.js';
-import { pushError, pushReply } from '../replies.js';
+import type { Host, Library, Surroundings } from '../lua-host.js';
+import { pushError, pushReply } from '../reply-conversion.js';
 import { sha1Hex } from '../sha1.js';
 import { type LuaState, TYPE } from '../vm/lua-vm.js';
 

@@ -1,8 +1,8 @@
 /** struct: packs C structures into strings, with the sizes that C's types have on x86-64. */
-import type { Host, Library } from '../host.js';
+import type { Host, Library } from '../lua-host.js';
 import { type LuaState, TYPE } from '../vm/lua-vm.js';
 import { unsignedLongOf } from './numbers.js';
-import { Output } from './output.js';
+import { Output } from './output-buffer.js';
 
 const INTEGER_BYTES_MAX = 32;
 const INT_MAX = 2147483647;

@@ -24,7 +24,7 @@ import {
   signed,
   unsigned,
   VOID,
-} from './wasm-code.js';
+} from './wasm-rewriter.js';
 
 /** SHA-1 of the file that is changed. */
 export const BUILD_DIGEST = 'bbe5457fd6b5bcbf0da875655dc24126fd398391';

@@ -7,7 +7,7 @@
  *
  * Texts are bytes. Where they are JavaScript strings, each character is one byte.
  */
-import { InvariantError, invariant } from '../../assert.js';
+import { InvariantError, invariant } from '../../util/assert.js';
 import { callable, type HostFunction } from './host-functions.js';
 import {
   HEAP_END_AT,

@@ -10,15 +10,16 @@
  * once each; an entry that was begun is finished, or the state is dropped.
  * Left to slot.ts: when to apply (a follower acknowledges first), what follows from an entry, and whether what was applied early is still in the log.
  */
-import { invariant } from '../../assert.js';
+
 import { FEATURE_LEVEL } from '../../cluster/features.js';
-import { Queue } from '../../queue.js';
 import type { Binlog, BinlogEntry } from '../../storage/binlog/binlog.js';
-import type { Pace } from '../model/heavy.js';
-import type { StateMachine } from '../model/machine.js';
-import type { Loader } from '../state/loader.js';
-import type { SlotState } from '../state/state.js';
-import { EntryRun, type RunHost } from './apply.js';
+import { invariant } from '../../util/assert.js';
+import { Queue } from '../../util/queue.js';
+import type { Pace } from '../model/long-running-commands.js';
+import type { StateMachine } from '../model/state-machine.js';
+import type { Loader } from '../state/pool/loader.js';
+import type { SlotState } from '../state/slot-state.js';
+import { EntryRun, type RunHost } from './entry-execution.js';
 
 /** The slot (slot.ts) as its applier sees it. */
 export interface ApplierHost<R> extends Pace {

@@ -6,21 +6,21 @@
  * is in the file. Raft's log is authoritative: as soon as it lacks an applied entry, the state is not used until it has been rolled back.
  */
 
-import { invariant } from '../../assert.js';
-import { pushAll } from '../../lists.js';
 import type { Raft } from '../../raft/raft.js';
 import type { Ready } from '../../raft/ready.js';
 import type { BinlogEntry, BinlogRecord } from '../../storage/binlog/binlog.js';
 import type { Engine } from '../../storage/engine/engine.js';
+import { invariant } from '../../util/assert.js';
+import { pushAll } from '../../util/lists.js';
 import type { Applier, LogPlace } from '../apply/applier.js';
-import type { Checkpointer } from '../checkpoint/checkpoint.js';
+import type { Checkpointer } from '../checkpoint/checkpointer.js';
 import type { Freezer } from '../checkpoint/freezer.js';
-import type { StoredState } from '../checkpoint/states.js';
-import { keysOf } from '../model/group.js';
-import type { StateMachine } from '../model/machine.js';
-import type { SlotClock } from '../model/stamp.js';
-import { loadResident, noResident, type Resident } from '../state/resident.js';
-import type { SlotState } from '../state/state.js';
+import type { StoredState } from '../checkpoint/stored-states.js';
+import { keysOf } from '../model/request-body.js';
+import type { SlotClock } from '../model/slot-clock.js';
+import type { StateMachine } from '../model/state-machine.js';
+import { loadResident, noResident, type Resident } from '../state/pool/resident.js';
+import type { SlotState } from '../state/slot-state.js';
 import { type LostWriteCount, LostWrites } from './lost-writes.js';
 import type { SaveBatch } from './save-batch.js';
 

@@ -11,9 +11,9 @@
  */
 import type { BinlogEntry } from '../../storage/binlog/binlog.js';
 import type { LogPlace } from '../apply/applier.js';
-import { decodeEntry } from '../model/entry.js';
-import type { Group } from '../model/group.js';
-import { nameOf } from '../model/keys.js';
+import { nameOf } from '../model/key-encoding.js';
+import { decodeEntry } from '../model/log-entry.js';
+import type { Group } from '../model/request-body.js';
 
 export interface LostWriteCount {
   /** Commands, answered or not. */

@@ -4,9 +4,10 @@
  * The batch is synced at once, unless every record of it may wait: those are entries of groups whose leader answers before the disk has
  * them. Any other record is synced.
  */
-import { pushAll } from '../../lists.js';
+
 import type { Ready } from '../../raft/ready.js';
 import type { BinlogRecord } from '../../storage/binlog/binlog.js';
+import { pushAll } from '../../util/lists.js';
 
 type Then = () => void;
 

@@ -5,12 +5,13 @@
  * write. The frozen state waits for the commit, while the checkpoints of other slots go on. So the engine never holds entries that a new leader
  * may truncate. The checkpoint's configuration (the members) is taken when its index commits, because configurations take effect only then.
  */
-import { invariant } from '../../assert.js';
+
 import type { Configuration } from '../../raft/message.js';
+import { invariant } from '../../util/assert.js';
 import type { Applier } from '../apply/applier.js';
-import type { SlotClock } from '../model/stamp.js';
-import type { StateMeta } from '../state/record.js';
-import type { FrozenState, SlotState } from '../state/state.js';
+import type { SlotClock } from '../model/slot-clock.js';
+import type { StateMeta } from '../state/record-codec.js';
+import type { FrozenState, SlotState } from '../state/slot-state.js';
 
 interface Frozen {
   readonly state: FrozenState;

@@ -1,7 +1,8 @@
 /** Allocates state ids. An id that has rows in the node's engine is never given out again, even after a crash. */
-import { u32 } from '../../bytes.js';
+
 import type { EngineWrite } from '../../storage/engine/engine.js';
-import { nodeKey } from '../model/keys.js';
+import { u32 } from '../../util/bytes.js';
+import { nodeKey } from '../model/key-encoding.js';
 
 export class StateIds {
   /** The highest id that the engine's counter covers. */

@@ -2,10 +2,11 @@
  * How a replica gets another state: a mark in the binlog names it, and one batch of the engine makes it the replica's own. For snapshots that are
  * received, halves of slots that were split, and restored backups.
  */
-import { invariant } from '../../assert.js';
-import { ByteReader, ByteWriter, FormatError, u32 } from '../../bytes.js';
+
 import type { EngineWrite } from '../../storage/engine/engine.js';
-import { nodeKey } from '../model/keys.js';
+import { invariant } from '../../util/assert.js';
+import { ByteReader, ByteWriter, FormatError, u32 } from '../../util/bytes.js';
+import { nodeKey } from '../model/key-encoding.js';
 
 const MARK_VERSION = 1;
 

@@ -6,7 +6,7 @@
  */
 import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
 import { allRows } from '../../storage/engine/rows.js';
-import { internalKey, internalRange, parseInternalKey } from './keys.js';
+import { internalKey, internalRange, parseInternalKey } from './key-encoding.js';
 
 /** New values by name; undefined: the row was removed. */
 export type InternalChanges = ReadonlyMap<string, Buffer | undefined>;

@@ -1,5 +1,5 @@
 /** The owners of locked keys: a key has one owner, or any number of units that share it. */
-import { invariant } from '../../assert.js';
+import { invariant } from '../../util/assert.js';
 
 export type LockMode = 'shared' | 'exclusive';
 

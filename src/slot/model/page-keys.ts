@@ -11,12 +11,13 @@
  * entry had made before. It is never used again, so what is left of a dead generation can't be taken for a part of a new one. `home` is the
  * position, in its table, of the key that the generation was made for; a key that is renamed takes its pages along without moving them.
  */
-import { ofHalves, packed, unpacked } from '../../bytes.js';
+
 import type { EngineRange } from '../../storage/engine/engine.js';
+import { ofHalves, packed, unpacked } from '../../util/bytes.js';
 import type { PageNumber } from '../tree/tree.js';
-import { type Generation, generationOfNumbers } from './body.js';
-import { parseRecordKey, positionKey } from './keys.js';
+import { parseRecordKey, positionKey } from './key-encoding.js';
 import { isByName, type Position } from './position.js';
+import { type Generation, generationOfNumbers } from './value-body.js';
 
 export const PAGE_AREA = 0x4000;
 const RECLAIM_AREA = 0x9000;

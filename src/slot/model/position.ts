@@ -1,13 +1,14 @@
 /**
  * Where keys stand in their table, and which of them a slot has: those of an interval of positions.
  *
- * In a table by hash a key's position is its hash slot; in one by range it is its name (keys.ts), so that keys lie in their own order. Positions
+ * In a table by hash a key's position is its hash slot; in one by range it is its name (key-encoding.ts), so that keys lie in their own order. Positions
  * of one table are of one kind, and the intervals of its slots lie side by side.
  */
-import { type ByteReader, type ByteWriter, packed, unpacked } from '../../bytes.js';
+
 import type { Position } from '../../cluster/topology.js';
-import { quoted } from '../../quoted.js';
-import { HASH_SLOTS, hash14 } from './hash.js';
+import { type ByteReader, type ByteWriter, packed, unpacked } from '../../util/bytes.js';
+import { quoted } from '../../util/quote.js';
+import { HASH_SLOTS, hash14 } from './hash-slot.js';
 
 export type { Position };
 

@@ -7,9 +7,10 @@
  * PageFault. Records are immutable: to replace a string, put a new record; to change one, or a collection, use its handle
  * (value-handles.ts). What they are made of is not a handler's business.
  */
-import type { ModuleKind } from '../../module-kinds.js';
-import type { Random } from '../../random.js';
-import type { Body, CollectionKind, Generation, LongString, RowsKind } from './body.js';
+
+import type { Random } from '../../runtime/random.js';
+import type { ModuleKind } from '../../util/module-kinds.js';
+import type { Body, CollectionKind, Generation, LongString, RowsKind } from './value-body.js';
 import type {
   EditableFields,
   EditableItems,
@@ -25,7 +26,7 @@ import type {
   Text,
 } from './value-handles.js';
 
-export type { CollectionKind, RowsKind } from './body.js';
+export type { CollectionKind, RowsKind } from './value-body.js';
 export type * from './value-handles.js';
 
 export type KeyRecord = StringRecord | CollectionRecord | RowsRecord | BytesRecord;
@@ -52,7 +53,7 @@ export interface RowsRecord {
   readonly expireAtMs: number | undefined;
 }
 
-/** A value of a module that is a head and a long run of bytes, most of which may be zeros (state/sparse-bytes.ts). */
+/** A value of a module that is a head and a long run of bytes, most of which may be zeros (slot/state/values/sparse-bytes.ts). */
 export interface BytesRecord {
   readonly kind: ModuleKind;
   readonly head: string;
@@ -93,9 +94,9 @@ export interface View {
   shortText(key: Buffer): string | undefined;
   /** Names keys that the run will need, so that one fault loads them together. */
   prefetch(keys: readonly Buffer[]): void;
-  /** The number of keys in the slot. It includes expired keys while thousands of them wait to be removed (state/due-keys.ts). */
+  /** The number of keys in the slot. It includes expired keys while thousands of them wait to be removed (slot/state/expiry/active-expiry.ts). */
   size(): number;
-  /** Starts tracking changes to these keys for WATCH. Returns the token that the transaction presents later (requests/guard.ts). */
+  /** Starts tracking changes to these keys for WATCH. Returns the token that the transaction presents later (slot/requests/watch-check.ts). */
   watch(keys: readonly Buffer[]): string;
   /** Marks the present state of the keys for `isUnchanged`; for units that read without locks. */
   mark(keys: readonly Buffer[]): string;
@@ -109,7 +110,7 @@ export interface View {
   scan(walk: Walk): ScanPage;
   /** A key that is likely to outlive the others; it may not exist. Replicas may differ in this, so no logged command may use it. */
   longLivedKey?(): Buffer | undefined;
-  /** The number that stands for a name in a SCAN cursor (state/cursors.ts). */
+  /** The number that stands for a name in a SCAN cursor (slot/state/scan/cursors.ts). */
   cursorOf(name: string): number;
   /** undefined: this replica doesn't know the cursor, or not any more. */
   nameOfCursor(cursor: number): string | undefined;
@@ -133,7 +134,7 @@ export interface View {
    * reveal which other keys it needs.
    */
   blindly<Result>(run: () => Result): Result;
-  /** For units over several slots: what the engine would hold under these names (state/remote-rows.ts). */
+  /** For units over several slots: what the engine would hold under these names (slot/state/write-set.ts). */
   rows(names: readonly Buffer[]): readonly (Buffer | undefined)[];
   /** Reads an internal record, which no client sees (model/internal-records.ts). Never a page fault. */
   internal(name: string): Buffer | undefined;
@@ -166,10 +167,10 @@ export interface Txn extends View {
   copy(from: Buffer, to: Buffer): boolean;
   /**
    * Copies `from` to the key `to` of another table. False if `from` doesn't exist, or `to` exists and must not be replaced. Only a unit has
-   * this method, since a slot knows no other table (node/units/unit-txn.ts).
+   * this method, since a slot knows no other table (node/txn/table-txn.ts).
    */
   copyInto?(tableId: number, from: Buffer, to: Buffer, how: CopyInto): boolean;
-  /** Applies what a unit did to keys of this slot (state/remote-rows.ts). */
+  /** Applies what a unit did to keys of this slot (slot/state/write-set.ts). */
   takeOver(effects: Buffer): void;
   /** Sets an internal record; undefined removes it. */
   putInternal(name: string, value: Buffer | undefined): void;
@@ -258,7 +259,7 @@ export class PageFault {
   ) {}
 }
 
-/** A trial (state/trial-txn.ts) would have changed something. */
+/** A trial (slot/state/read-only-txn.ts) would have changed something. */
 export class NeedsLog extends PageFault {
   constructor() {
     super([{ kind: 'log' }]);

@@ -104,7 +104,7 @@ export interface EditableFields extends Fields {
   expire(expiries: readonly FieldExpiry[]): void;
 }
 
-/** A sorted set: `scores` are pairs of score and member in one key (see sortKeyOf in keys.ts), without values. */
+/** A sorted set: `scores` are pairs of score and member in one key (see sortKeyOf in key-encoding.ts), without values. */
 export interface Sorted {
   readonly members: Fields;
   readonly scores: Ordered;
@@ -143,7 +143,7 @@ export interface EditableItems extends Items {
 
 /**
  * A stream: a head, and rows in the order of their keys. It exists as long as it has a head, even without rows. Its commands define what
- * both mean (commands/streams/rows.ts).
+ * both mean (commands/streams/storage-format.ts).
  */
 export interface Stream {
   /** undefined: there is no stream. */

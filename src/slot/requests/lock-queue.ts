@@ -10,18 +10,19 @@
  * A session's later requests wait behind its earlier ones. A lock doesn't overtake an earlier request that waits for the same keys. A
  * request is refused at its deadline: the unit that has its keys may be waiting for a slot without a majority.
  */
-import { invariant } from '../../assert.js';
-import type { Timer } from '../../env.js';
-import { Queue } from '../../queue.js';
-import { type Group, keysNamedBy, namesNoKey } from '../model/group.js';
-import { nameOf } from '../model/keys.js';
+
+import type { Timer } from '../../runtime/env.js';
+import { invariant } from '../../util/assert.js';
+import { Queue } from '../../util/queue.js';
+import { type LockStep, lockOf, releasedBy, type Step } from '../model/internal-commands.js';
+import { nameOf } from '../model/key-encoding.js';
 import { type Lock, LockTable } from '../model/lock-table.js';
-import type { KeyLocks } from '../model/locks.js';
-import type { StateMachine } from '../model/machine.js';
-import { type LockStep, lockOf, releasedBy, type Step } from '../model/steps.js';
+import { type Group, keysNamedBy, namesNoKey } from '../model/request-body.js';
+import type { StateMachine } from '../model/state-machine.js';
+import type { KeyLocks } from '../txn/key-locks.js';
+import type { Taken, TakenWrite } from './pending-request.js';
 import type { RefusalReason, SlotRequest } from './request.js';
 import type { ServedSlot } from './served-slot.js';
-import type { Taken, TakenWrite } from './taken.js';
 
 /** What a unit wants to lock. */
 interface Wanted {
@@ -93,7 +94,7 @@ export class LockQueue<R> {
   private check(one: Waiting<R>): void {
     const { taken, wanted } = one;
     if (this.mayPass(one)) return this.pass(one);
-    // The unit has keys elsewhere, so waiting could deadlock (node/units/lock-set.ts). It may wait for a unit that is already releasing its locks.
+    // The unit has keys elsewhere, so waiting could deadlock (node/txn/lock-set.ts). It may wait for a unit that is already releasing its locks.
     if (wanted?.step.waits === false && !this.mayPass(one, true)) return refuse(one, 'busy');
     taken.moveTo('locked');
     this.waiting.push(one);
@@ -159,7 +160,7 @@ export class LockQueue<R> {
     return mayBeOld && this.isHidden(group, here ? this.locks.newest : 0);
   }
 
-  /** Whether a request that its lane held back (taken.ts) is blocked by a lock that was granted meanwhile. */
+  /** Whether a request that its lane held back (pending-request.ts) is blocked by a lock that was granted meanwhile. */
   isOvertaken({ group, kind }: SlotRequest<R>): boolean {
     if (kind === 'read') return this.isHidden(group, this.locks.newest);
     return group.kind !== 'step' && this.isTaken(group, undefined);

@@ -3,17 +3,17 @@
  * The empty one is needed when keys have expired and no write comes, or more have expired than a write's entry may remove.
  *
  * Invariants: a write is refused, or put back, or stands in exactly one entry; slot time is stamped when the entry is made.
- * Left out: when the leader may propose (slot.ts), and what becomes of the entries (requests.ts).
+ * Left out: when the leader may propose (slot.ts), and what becomes of the entries (request-tracker.ts).
  */
 import { RANGE_CHECK_LEVEL } from '../../cluster/features.js';
 import type { Raft } from '../../raft/raft.js';
-import { argumentsOf, bytesOfGroup, ENTRY_HEAD_BYTES_MAX, encodeEntry } from '../model/entry.js';
-import { type Group, stepGroup } from '../model/group.js';
-import type { Step } from '../model/steps.js';
-import type { ClockEntries } from '../state/due-keys.js';
-import type { Requests } from './requests.js';
+import type { Step } from '../model/internal-commands.js';
+import { argumentsOf, bytesOfGroup, ENTRY_HEAD_BYTES_MAX, encodeEntry } from '../model/log-entry.js';
+import { type Group, stepGroup } from '../model/request-body.js';
+import type { ClockEntries } from '../state/expiry/active-expiry.js';
+import type { TakenWrite } from './pending-request.js';
+import type { Requests } from './request-tracker.js';
 import type { ServedSlot } from './served-slot.js';
-import type { TakenWrite } from './taken.js';
 
 /**
  * An entry takes no further command once it has this many arguments. Its commands are answered when all of it is applied, and that time

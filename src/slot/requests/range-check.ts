@@ -1,14 +1,14 @@
 /**
  * Checks that a slot owns every key of a request. The sender's topology may be arbitrarily stale or premature, so nothing that the sender
- * believes can waive this check. Log entries are checked once more when they are applied (apply/apply.ts).
+ * believes can waive this check. Log entries are checked once more when they are applied (slot/apply/entry-execution.ts).
  */
 
-import { keyInState, parseRecordKey } from '../model/keys.js';
-import type { Argv, StateMachine } from '../model/machine.js';
+import { bindsUnit, isOfWholeSlot, keysOfStep, type Step } from '../model/internal-commands.js';
+import { keyInState, parseRecordKey } from '../model/key-encoding.js';
 import { hasKey, isSame } from '../model/position.js';
-import { bindsUnit, isOfWholeSlot, keysOfStep, type Step } from '../model/steps.js';
-import type { OwnKeys } from '../state/own-keys.js';
-import { isPageRow } from '../state/remote-rows.js';
+import type { Argv, StateMachine } from '../model/state-machine.js';
+import type { OwnKeys } from '../state/key-ownership.js';
+import { isPageRow } from '../state/write-set.js';
 import type { SlotRequest } from './request.js';
 
 type Routed = Pick<SlotRequest<unknown>, 'group' | 'meant'> &

@@ -6,17 +6,17 @@
  * was read, however long the process was paused. A read that outlasts the lease asks Raft again, and its result counts if this member has
  * led all the while.
  */
-import { type Random, seededRandom } from '../../random.js';
-import type { EntryRun } from '../apply/apply.js';
-import type { CommandGroup, Group } from '../model/group.js';
+import { type Random, seededRandom } from '../../runtime/random.js';
+import type { EntryRun } from '../apply/entry-execution.js';
+import type { CommandGroup, Group } from '../model/request-body.js';
 import { NeedsLog, PageFault, type PageNeed, type ReadContext, type ScriptUser } from '../model/txn.js';
-import { RangeCache, type RunRanges } from '../state/ranges.js';
-import { TrialTxn } from '../state/trial-txn.js';
+import { TrialTxn } from '../state/read-only-txn.js';
+import { RangeCache, type RunRanges } from '../state/scan/scan-index-loader.js';
 import { ReadView } from '../state/view.js';
 import type { LockQueue } from './lock-queue.js';
-import type { Requests } from './requests.js';
+import type { TakenRead, TakenWrite } from './pending-request.js';
+import type { Requests } from './request-tracker.js';
 import type { ServedSlot } from './served-slot.js';
-import type { TakenRead, TakenWrite } from './taken.js';
 
 const NO_RANGES: RunRanges = new RangeCache();
 /** Raft doesn't see reads that are answered at once, so they wake its group explicitly, at most once in this time. */

@@ -1,7 +1,7 @@
 /** A client's request as it comes to a slot, and its outcome. */
 import type { LogPlace } from '../apply/applier.js';
-import type { Group } from '../model/group.js';
 import type { Interval } from '../model/position.js';
+import type { Group } from '../model/request-body.js';
 
 export type Outcome<R> =
   /** `at`: for a write, its place in the log. */
@@ -33,7 +33,7 @@ export interface Followed {
 export interface SlotRequest<R, G = Group> {
   /** The client connection that sent the request; unique in the cluster. */
   readonly session: string;
-  /** The node of a client that caches what it reads; that node is notified when the keys change (state/readers.ts). */
+  /** The node of a client that caches what it reads; that node is notified when the keys change (slot/state/client-tracking.ts). */
   readonly reader?: number | undefined;
   readonly kind: 'read' | 'write';
   /** Whether this replica may serve the read as a follower. */
@@ -43,7 +43,7 @@ export interface SlotRequest<R, G = Group> {
   readonly meant?: Interval | undefined;
   /** Monotonic; after it the outcome is `unknown`, or `refused` if nothing was appended. */
   readonly deadlineMs: number;
-  /** Set for a blocking command: the number of this part of the client's call (blocked/clients.ts). */
+  /** Set for a blocking command: the number of this part of the client's call (slot/blocked/blocked-clients.ts). */
   readonly waits?: number | undefined;
   /** The node that sent it here; undefined: this one. */
   readonly from?: number | undefined;

@@ -1,15 +1,16 @@
 /** The slot (slot.ts) as the code that serves its requests sees it. */
-import type { Env } from '../../env.js';
+
 import type { Raft } from '../../raft/raft.js';
+import type { Env } from '../../runtime/env.js';
 import type { LogPlace } from '../apply/applier.js';
-import type { ReplicaDescriptor } from '../model/descriptor.js';
-import type { Group } from '../model/group.js';
-import type { StateMachine } from '../model/machine.js';
-import type { SlotClock } from '../model/stamp.js';
-import type { DueKeys, DuePace } from '../state/due-keys.js';
-import type { Loader } from '../state/loader.js';
-import type { PoolFigures } from '../state/pool-figures.js';
-import type { SlotState } from '../state/state.js';
+import type { ReplicaDescriptor } from '../model/replica-descriptor.js';
+import type { Group } from '../model/request-body.js';
+import type { SlotClock } from '../model/slot-clock.js';
+import type { StateMachine } from '../model/state-machine.js';
+import type { DueKeys, DuePace } from '../state/expiry/active-expiry.js';
+import type { Loader } from '../state/pool/loader.js';
+import type { PoolFigures } from '../state/pool/pool-stats.js';
+import type { SlotState } from '../state/slot-state.js';
 
 export interface RequestSettings {
   /** Raft refuses an entry that is larger than `proposalBytesMax`. */

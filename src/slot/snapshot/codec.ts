@@ -2,8 +2,8 @@
  * Messages between two nodes about one snapshot: down the `snapshot` lane from the leader, up the `snapshotAck` lane from the member.
  *
  *   frame     = u8 version (1) | u8 kind | text transferId | the fields of the kind
- *   begin     = varint groupId | varint from | varint to | varint term | meta (as in the engine, record.ts)
- *   chunk     = varint sequence, from 1 | u32 CRC32C of the bytes | bytes: a piece of the stream of rows (rows.ts)
+ *   begin     = varint groupId | varint from | varint to | varint term | meta (as in the engine, slot/state/record-codec.ts)
+ *   chunk     = varint sequence, from 1 | u32 CRC32C of the bytes | bytes: a piece of the stream of rows (row-stream.ts)
  *   end       = varint sequence of the last chunk | varint rows | u32 CRC32C of all chunks' bytes, one after the other
  *   cancel    = nothing more comes
  *   written   = varint sequence: all chunks up to it are on disk; 0: send the first
@@ -15,9 +15,9 @@
  * connection than the one that carried its message. Malformed input throws FormatError and nothing else.
  */
 import { crc32c } from '@node-rs/crc32';
-import { ByteReader, ByteWriter, FormatError } from '../../bytes.js';
 import type { MemberId } from '../../raft/message.js';
-import { decodeMeta, encodeMeta, type StateMeta } from '../state/record.js';
+import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
+import { decodeMeta, encodeMeta, type StateMeta } from '../state/record-codec.js';
 
 export interface SnapshotBegin {
   readonly kind: 'begin';

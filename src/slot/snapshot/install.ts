@@ -2,7 +2,7 @@
  * Installs a received snapshot as a replica's state and log: one commit point, the rest follows from it.
  *
  *   1. In the pump's turn, after this replica's other records, a *mark* that names the snapshot goes to the binlog. Once it is synced the
- *      snapshot *is* the replica's state: the next start after a crash finishes what is left (states.ts). Until then the old state counts.
+ *      snapshot *is* the replica's state: the next start after a crash finishes what is left (slot/checkpoint/stored-states.ts). Until then the old state counts.
  *   2. One synced engine batch: the pointer names the new state, and the old one is marked as garbage in its place.
  *   3. Memory switches, and Raft's log starts after the mark.
  *
@@ -13,9 +13,9 @@ import type { MemberId } from '../../raft/message.js';
 import type { BinlogRecord } from '../../storage/binlog/binlog.js';
 import type { Engine } from '../../storage/engine/engine.js';
 import { encodeMark, rootSwitchWrites } from '../checkpoint/state-switch.js';
-import type { StateMeta } from '../state/record.js';
-import type { Resident } from '../state/resident.js';
-import type { LogNeed } from './log-tail.js';
+import type { LogNeed } from '../log-compaction.js';
+import type { Resident } from '../state/pool/resident.js';
+import type { StateMeta } from '../state/record-codec.js';
 
 /** A whole state in the engine that no pointer names yet. */
 export interface ReceivedSnapshot {

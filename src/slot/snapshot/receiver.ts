@@ -9,20 +9,21 @@
  * The transfer ends if a chunk comes out of order, or no message comes for too long. One step is worked on at a
  * time; what waits is bounded, as the sender's window is.
  */
-import { invariant } from '../../assert.js';
-import { FormatError } from '../../bytes.js';
-import type { Env, Timer } from '../../env.js';
-import { isDamage } from '../../storage/damage.js';
+
+import type { Env, Timer } from '../../runtime/env.js';
+import { isDamage } from '../../storage/corruption.js';
 import { DiskFull } from '../../storage/disk-full.js';
 import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
-import { EngineReopened } from '../../storage/engine/steady-engine.js';
-import type { Checkpointer } from '../checkpoint/checkpoint.js';
-import { keyInState, metaKey } from '../model/keys.js';
-import { encodeMeta } from '../state/record.js';
-import { loadResident } from '../state/resident.js';
+import { EngineReopened } from '../../storage/engine/reopening-engine.js';
+import { invariant } from '../../util/assert.js';
+import { FormatError } from '../../util/bytes.js';
+import type { Checkpointer } from '../checkpoint/checkpointer.js';
+import { keyInState, metaKey } from '../model/key-encoding.js';
+import { loadResident } from '../state/pool/resident.js';
+import { encodeMeta } from '../state/record-codec.js';
 import type { SnapshotAck, SnapshotBegin, SnapshotMessage } from './codec.js';
 import type { InstallOutcome, ReceivedSnapshot } from './install.js';
-import { RowAssembler } from './rows.js';
+import { RowAssembler } from './row-stream.js';
 
 export interface SnapshotReceiverParts {
   readonly env: Env;

@@ -1,7 +1,7 @@
 /**
  * Sends one snapshot to one member: the stored state, read through a point-in-time view while the leader keeps working.
  *
- * The engine holds a slot's state after exactly the entries that its meta names (checkpoint.ts). The view is opened between two rounds of
+ * The engine holds a slot's state after exactly the entries that its meta names (slot/checkpoint/checkpointer.ts). The view is opened between two rounds of
  * checkpoints, so meta and rows belong to the same moment. Later checkpoints save the old values of the rows that the transfer has not reached
  * yet (storage/engine/read-view.ts).
  *
@@ -9,17 +9,18 @@
  * installation, refuses, or is silent for too long; or when it is of no use any more: another term, another leader, a
  * member removed. However it ends, `run` resolves.
  */
-import { invariant } from '../../assert.js';
-import type { Env, Timer } from '../../env.js';
+
 import type { MemberId } from '../../raft/message.js';
+import type { Env, Timer } from '../../runtime/env.js';
 import type { EngineIterator } from '../../storage/engine/engine.js';
 import { type ViewableEngine, ViewExpired } from '../../storage/engine/read-view.js';
-import type { Checkpointer } from '../checkpoint/checkpoint.js';
-import type { StoredState } from '../checkpoint/states.js';
-import { keyWithoutState, metaKey, stateRange } from '../model/keys.js';
-import { encodeMeta, type StateMeta } from '../state/record.js';
+import { invariant } from '../../util/assert.js';
+import type { Checkpointer } from '../checkpoint/checkpointer.js';
+import type { StoredState } from '../checkpoint/stored-states.js';
+import { keyWithoutState, metaKey, stateRange } from '../model/key-encoding.js';
+import { encodeMeta, type StateMeta } from '../state/record-codec.js';
 import type { SnapshotAck, SnapshotMessage } from './codec.js';
-import { RowCutter } from './rows.js';
+import { RowCutter } from './row-stream.js';
 import type { Throttle } from './throttle.js';
 
 export interface SnapshotSettings {

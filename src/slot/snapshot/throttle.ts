@@ -1,5 +1,5 @@
 /** A rate limit in bytes a second, shared by all callers: each gets the time that it must wait. */
-import type { Env } from '../../env.js';
+import type { Env } from '../../runtime/env.js';
 
 export class Throttle {
   /** The time at which all bytes asked for so far are paid for. */

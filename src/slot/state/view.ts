@@ -4,10 +4,9 @@
  * Expired keys are invisible to both. A Txn removes those that it meets. A View first asks for a clock entry, unless an entry stamped at or
  * after the expiry is applied already. So a key that was once seen as expired stays so on every replica.
  */
-import { minOf } from '../../lists.js';
-import type { ModuleKind } from '../../module-kinds.js';
-import type { BodyLimits, Generation } from '../model/body.js';
-import { keyOf, nameOf } from '../model/keys.js';
+import { minOf } from '../../util/lists.js';
+import type { ModuleKind } from '../../util/module-kinds.js';
+import { keyOf, nameOf } from '../model/key-encoding.js';
 import { hasKey, isBefore } from '../model/position.js';
 import {
   ForeignKeys,
@@ -20,8 +19,11 @@ import {
   type View,
   type Walk,
 } from '../model/txn.js';
+import type { BodyLimits, Generation } from '../model/value-body.js';
 import type { Fields, Items, Sorted, SparseBytes, Stream, Text } from '../model/value-handles.js';
 import type { PageNumber, TreePage } from '../tree/tree.js';
+import type { Due } from './expiry/expiry-window.js';
+import { isDue, nextDeathMs } from './keyspace.js';
 import {
   type CachedRecord,
   expiryOf,
@@ -29,22 +31,20 @@ import {
   kindOf,
   textOf,
   toKeyRecord,
-} from './cached-record.js';
-import type { Due } from './expiry.js';
-import type { FoundPage } from './key-names.js';
-import { isDue, nextDeathMs } from './keyspace.js';
-import type { Found } from './names-block.js';
-import type { PageOfGeneration } from './page-pool.js';
-import type { PageReader } from './paged.js';
-import type { RunRanges } from './ranges.js';
-import { rowsAt } from './remote-rows.js';
-import { readSparseBytes } from './sparse-bytes.js';
-import { isSparse, ZEROS } from './sparse-pages.js';
-import type { SlotState } from './state.js';
-import { readStream } from './stream-editor.js';
-import { pagesOfTexts, readText } from './text.js';
-import { readFields, readItems, readSorted } from './value-editors.js';
+} from './pool/cached-record.js';
+import type { PageOfGeneration } from './pool/page-pool.js';
+import type { FoundPage } from './scan/scan-index.js';
+import type { Found } from './scan/scan-index-block.js';
+import type { RunRanges } from './scan/scan-index-loader.js';
+import type { SlotState } from './slot-state.js';
+import { readFields, readItems, readSorted } from './values/collection-handles.js';
+import type { PageReader } from './values/paged-collections.js';
+import { readSparseBytes } from './values/sparse-bytes.js';
+import { isSparse, ZEROS } from './values/sparse-pages.js';
+import { readStream } from './values/stream-handles.js';
+import { pagesOfTexts, readText } from './values/string-handles.js';
 import { untilMsOf } from './watches.js';
+import { rowsAt } from './write-set.js';
 
 /** A read of fewer entries ends before peers notice the node's silence. */
 const LONG_READ_ENTRIES = 50_000;

@@ -5,7 +5,7 @@
  * Kept by the slot's leader in memory. Where it can't tell (another leader, a replaced state, a key forgotten beyond `WATCHED_MAX`)
  * the answer is "touched", and the client begins again.
  */
-import { KeyReaders } from './readers.js';
+import { KeyReaders } from './client-tracking.js';
 
 /** With more keys the one that was watched first is forgotten. */
 const WATCHED_MAX = 10_000;

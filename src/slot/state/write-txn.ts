@@ -4,11 +4,10 @@
  * A run's effects, on records and on pages, live in an overlay until `commit`; a run that threw is dropped with its overlay,
  * so a page fault or a failing handler leaves no trace. Pages that a run wrote for a key that it then deleted are never published.
  */
-import { invariant } from '../../assert.js';
-import type { ModuleKind } from '../../module-kinds.js';
-import { type Generation, generationOfNumbers } from '../model/body.js';
+import { invariant } from '../../util/assert.js';
+import type { ModuleKind } from '../../util/module-kinds.js';
 import type { InternalChanges } from '../model/internal-records.js';
-import { keyOf } from '../model/keys.js';
+import { keyOf } from '../model/key-encoding.js';
 import { positionOfKey } from '../model/position.js';
 import {
   type KeyChange,
@@ -19,6 +18,7 @@ import {
   type RowsKind,
   type Txn,
 } from '../model/txn.js';
+import { type Generation, generationOfNumbers } from '../model/value-body.js';
 import type {
   EditableFields,
   EditableItems,
@@ -37,19 +37,19 @@ import {
   type KeptRecord,
   kindOf,
   toKeyRecord,
-} from './cached-record.js';
-import { copyKey } from './copy-key.js';
-import { Effects, PageEffects } from './effects.js';
-import type { PageOfGeneration } from './page-pool.js';
-import type { PageHandle } from './paged.js';
-import type { RangeCache } from './ranges.js';
-import { type Changes, takeOver } from './remote-rows.js';
-import { editSparseBytes } from './sparse-bytes.js';
-import type { SlotState } from './state.js';
-import { editStream } from './stream-editor.js';
-import { editText, inPages } from './text.js';
-import { editFields, editItems, editSorted, removeDeadFields } from './value-editors.js';
+} from './pool/cached-record.js';
+import type { PageOfGeneration } from './pool/page-pool.js';
+import type { RangeCache } from './scan/scan-index-loader.js';
+import type { SlotState } from './slot-state.js';
+import { editFields, editItems, editSorted, removeDeadFields } from './values/collection-handles.js';
+import { copyKey } from './values/copy-key.js';
+import type { PageHandle } from './values/paged-collections.js';
+import { editSparseBytes } from './values/sparse-bytes.js';
+import { editStream } from './values/stream-handles.js';
+import { editText, inPages } from './values/string-handles.js';
 import { BaseView } from './view.js';
+import { Effects, PageEffects } from './write-buffer.js';
+import { type Changes, takeOver } from './write-set.js';
 
 /** Numbers the generations that an entry makes, over all its commands; see page-keys.ts. */
 export interface Lives {
@@ -317,7 +317,7 @@ export class WriteTxn extends BaseView implements Txn, PageHandle {
     this.remove(this.nameOf(key));
   }
 
-  /** Does nothing: later entries remove expired fields (apply.ts), and each access skips them. */
+  /** Does nothing: later entries remove expired fields (slot/apply/entry-execution.ts), and each access skips them. */
   override metDeadFields(): void {}
 
   removeDeadFields(key: Buffer, most: number): number {

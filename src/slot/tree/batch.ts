@@ -8,9 +8,8 @@
  * Pages that became underfull are joined with their neighbours after the pass (splice.ts). The pass prefetches the neighbours of all such
  * leaves together.
  */
-import { invariant } from '../../assert.js';
+import { invariant } from '../../util/assert.js';
 import { type ByteList, type ListSlice, listOf, NO_BYTES, replacedIn, stringAt } from './byte-list.js';
-import { cutsOf, type Filling, fits, isSlim } from './cut.js';
 import {
   childOfKey,
   countOf,
@@ -27,6 +26,8 @@ import {
   sizeOfRows,
   type TreePage,
 } from './page.js';
+import { cutsOf, type Filling, fits, isSlim } from './page-split.js';
+import { type Child, PageWriter, rowsFrom, separatorOfRow, wholeOf } from './page-writer.js';
 import { joinNeighbours } from './splice.js';
 import {
   aimAtKey,
@@ -38,7 +39,6 @@ import {
   type TreeRoot,
   type TreeShape,
 } from './tree.js';
-import { type Child, PageWriter, rowsFrom, separatorOfRow, wholeOf } from './writer.js';
 
 export interface KeyChange {
   readonly key: Buffer;

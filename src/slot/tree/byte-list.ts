@@ -9,8 +9,8 @@
  * A list never changes, and owns its memory: joining copies, so that a list keeps nothing larger alive (a log entry, a shared slab).
  * Strings given out are Buffers of their own, or parts of one that was made for them together.
  */
-import { invariant } from '../../assert.js';
-import { ownBytes, unpacked } from '../../bytes.js';
+import { invariant } from '../../util/assert.js';
+import { ownBytes, unpacked } from '../../util/bytes.js';
 
 export interface ByteList {
   readonly count: number;

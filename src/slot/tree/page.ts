@@ -12,7 +12,7 @@
  * Checked when read: lengths, page numbers, counts, and the order of keys and separators. Whether it is the
  * page that its parent refers to is left to the engine's checksum and the tree's checks.
  */
-import { ByteReader, ByteWriter, FormatError } from '../../bytes.js';
+import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import {
   type ByteList,
   bytesBetween,

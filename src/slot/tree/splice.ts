@@ -1,9 +1,9 @@
 /**
  * The general way a tree changes: the entries between two places are replaced by others (none, one, many). Simple changes bypass it
- * (change.ts); changes of many keys (batch.ts) use it only to join pages that got small.
+ * (mutations.ts); changes of many keys (batch.ts) use it only to join pages that got small.
  *
  * From the leaves up, each level builds one *content*, a page of any size: the rows kept left of the change, the result of the level below,
- * and the rows kept right of it. It cuts the content into pages (cut.ts), and passes these to the level above. So insertion, removal, and
+ * and the rows kept right of it. It cuts the content into pages (page-split.ts), and passes these to the level above. So insertion, removal, and
  * the removal of a long range, whose two ends meet in one content, are the same few lines.
  *
  * - A content that shrank below a third of a page is joined with a neighbour: one with which it fits in a page, or else one with which
@@ -18,9 +18,8 @@
  *   more, from the new root.
  * - All neighbours that may be needed, on all levels, are loaded in one prefetch.
  */
-import { pushAll } from '../../lists.js';
+import { pushAll } from '../../util/lists.js';
 import { type ByteList, listOf, NO_BYTES } from './byte-list.js';
-import { cutsOf, type Filling, fits, isSlim, soleRows } from './cut.js';
 import {
   type InnerPage,
   joinRows,
@@ -31,6 +30,16 @@ import {
   sizeOfRows,
   type TreePage,
 } from './page.js';
+import { cutsOf, type Filling, fits, isSlim, soleRows } from './page-split.js';
+import {
+  type Child,
+  type Draft,
+  PageWriter,
+  type Replaced,
+  rowsFrom,
+  separatorOfRow,
+  wholeOf,
+} from './page-writer.js';
 import {
   type Aim,
   aimAtRank,
@@ -46,15 +55,6 @@ import {
   type TreeRoot,
   type TreeShape,
 } from './tree.js';
-import {
-  type Child,
-  type Draft,
-  PageWriter,
-  type Replaced,
-  rowsFrom,
-  separatorOfRow,
-  wholeOf,
-} from './writer.js';
 
 /**
  * Replaces the entries from the end of path `left` up to but excluding the end of path `right` with `entries`. Both paths

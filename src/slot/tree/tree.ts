@@ -1,9 +1,9 @@
 /**
  * The counted B+tree that large collections live in: its interfaces, and how it is walked.
  *
- *   ordered (ordered.ts)        hash: field -> value; set: member -> nothing; sorted set: member -> score, and
+ *   ordered (ordered-tree.ts)        hash: field -> value; set: member -> nothing; sorted set: member -> score, and
  *                                    score and member -> nothing; stream: id -> fields
- *   positional (positional.ts)  list: values by rank
+ *   positional (positional-tree.ts)  list: values by rank
  *
  * Every inner row counts the entries below it, so that ranks are found as fast as keys. Pages are small (about
  * `pageBytesTarget`), because a change writes its whole page, and all above it where a count changes.
@@ -21,7 +21,7 @@
  * and the run begins anew. Reading goes level by level, and loads known pages ahead (`prefetch`), so that an
  * operation on a wholly cold tree is run at most depth + 2 times, and once more for each group of pages where it reads or frees many.
  */
-import { invariant } from '../../assert.js';
+import { invariant } from '../../util/assert.js';
 import {
   childOfKey,
   type InnerPage,

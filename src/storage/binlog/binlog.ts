@@ -4,7 +4,7 @@
  * `openBinlog` (recovery.ts) replays the segments and hands out the Binlog with what it found of each replica.
  */
 
-import type { Space } from '../disk-gauge.js';
+import type { Space } from '../disk-space.js';
 
 /** Id of a replica on this node. It is never used again. */
 export type ReplicaId = number;
@@ -121,10 +121,10 @@ export interface BinlogOptions {
   readonly segmentBytes: number;
   /** purge() acts when the log is larger than this. */
   readonly binlogBytesMax: number;
-  /** With fewer free bytes the disk is low, below half of it what is left is kept in reserve (disk-gauge.ts). */
+  /** With fewer free bytes the disk is low, below half of it what is left is kept in reserve (storage/disk-space.ts). */
   readonly freeBytesMin: number;
   readonly onPinned: (replicaId: ReplicaId) => void;
-  /** A log up to this size is read whole when it is opened; of a larger one most segments are known by their catalogues (catalogue.ts). By default 128 MiB. */
+  /** A log up to this size is read whole when it is opened; of a larger one most segments are known by their catalogues (segment-index.ts). By default 128 MiB. */
   readonly readWholeBytesMax?: number;
   /** Waits for the next turn of the event loop, while the log is read; without it a whole segment is read in one turn. */
   readonly nextTurn?: () => Promise<void>;

@@ -3,15 +3,15 @@
  * Nothing is changed, so that a node may be running on it: what looks torn at the end of the last segment may be a batch on its
  * way, and a segment that is gone when its turn comes was purged.
  */
-import { FormatError } from '../../bytes.js';
+import { FormatError } from '../../util/bytes.js';
 import type { Files } from '../files.js';
+import { BinlogIndex } from './binlog-index.js';
 import { readBounds } from './bounds.js';
-import { termRunsOf } from './entries.js';
-import { BinlogIndex } from './index.js';
+import { termRunsOf } from './entry-codec.js';
 import { decodeSmall, type GoodFrame } from './record.js';
 import { sentenceOf } from './recovery.js';
-import { segmentsIn } from './scan.js';
 import { decodeSegmentHeader, isUnused, scanSegment, segmentPath } from './segment.js';
+import { segmentsIn } from './segment-reader.js';
 
 export interface Inspection {
   readonly segments: number;

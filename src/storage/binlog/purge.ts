@@ -17,17 +17,17 @@
  */
 
 import { isDiskFull } from '../disk-full.js';
-import { AMPLE, type Space } from '../disk-gauge.js';
+import { AMPLE, type Space } from '../disk-space.js';
 import type { Files } from '../files.js';
 import type { BinlogOptions } from './binlog.js';
+import type { Region, ReplicaLog } from './binlog-index.js';
+import { type BinlogIndex, type SegmentInfo, smallRecordsOf } from './binlog-index.js';
 import type { BoundsWriter } from './bounds.js';
-import { dropCatalogue } from './catalogue.js';
-import { entriesBytes } from './entries.js';
-import type { Region, ReplicaLog } from './index.js';
-import { type BinlogIndex, type SegmentInfo, smallRecordsOf } from './index.js';
+import { entriesBytes } from './entry-codec.js';
 import type { BinlogReader } from './reader.js';
 import type { StoredRecord } from './record.js';
 import { BINLOG_FOLDER, segmentPath } from './segment.js';
+import { dropCatalogue } from './segment-index.js';
 
 export interface PurgeHost {
   /** Resolves when the records are durable; they are asked for when their batch is encoded. */

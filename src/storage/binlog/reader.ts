@@ -6,11 +6,11 @@
 
 import type { Files } from '../files.js';
 import type { BinlogEntry, ReplicaId } from './binlog.js';
-import { dropCatalogue } from './catalogue.js';
-import { decodeEntries } from './entries.js';
-import type { BinlogIndex, Place, Region, ReplicaLog } from './index.js';
+import type { BinlogIndex, Place, Region, ReplicaLog } from './binlog-index.js';
+import { decodeEntries } from './entry-codec.js';
 import { type GoodFrame, parseFrame } from './record.js';
 import { segmentPath } from './segment.js';
+import { dropCatalogue } from './segment-index.js';
 
 export class BinlogReader {
   constructor(

@@ -15,11 +15,11 @@
  * What a whole file means (clean end, torn tail, damage) is binlog-segment.ts'.
  */
 import { crc32c } from '@node-rs/crc32';
-import { ByteReader, ByteWriter, FormatError } from '../../bytes.js';
+import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import type { BinlogRecord, ReplicaId } from './binlog.js';
-import { decodeEntries, writeEntries } from './entries.js';
+import { decodeEntries, writeEntries } from './entry-codec.js';
 
-export { decodeEntries, encodeEntries } from './entries.js';
+export { decodeEntries, encodeEntries } from './entry-codec.js';
 
 export const FRAME_HEADER_BYTES = 16;
 

@@ -11,17 +11,17 @@
  *   skipped. Damage is a reason to rebuild a replica from its peers, never to start without it.
  */
 
-import { FormatError } from '../../bytes.js';
+import { FormatError } from '../../util/bytes.js';
 import type { AppendFile, Files } from '../files.js';
 import type { Binlog, BinlogEntry, BinlogOptions, RecoveredReplica, ReplicaId } from './binlog.js';
+import { BinlogIndex, type ReplicaLog } from './binlog-index.js';
 import { readBounds } from './bounds.js';
-import { type Catalogues, keepCatalogues, readCatalogues, takeSegment } from './catalogue.js';
-import { decodeEntries, termRunsOf } from './entries.js';
-import { BinlogIndex, type ReplicaLog } from './index.js';
+import { decodeEntries, termRunsOf } from './entry-codec.js';
 import { decodeSmall, type GoodFrame } from './record.js';
-import { SegmentReader, segmentsOf } from './scan.js';
 import { scrubSegments } from './scrub.js';
 import { BINLOG_FOLDER, type Damage, isUnused, type SegmentHeader, segmentPath } from './segment.js';
+import { type Catalogues, keepCatalogues, readCatalogues, takeSegment } from './segment-index.js';
+import { SegmentReader, segmentsOf } from './segment-reader.js';
 import { SegmentedBinlog } from './writer.js';
 
 /** What the owner of a replica is asked for its applied index. Never asked about a dead replica. */

@@ -1,15 +1,15 @@
 /**
- * Checks the segments that were opened by their catalogues (catalogue.ts), while the node runs.
+ * Checks the segments that were opened by their catalogues (segment-index.ts), while the node runs.
  *
  * The catalogue of a damaged segment is removed before the damage is reported. So the next start reads all frames, finds the replicas that have lost some,
  * and has them rebuilt.
  */
 
 import type { Files } from '../files.js';
-import { dropCatalogue } from './catalogue.js';
-import type { BinlogIndex, SegmentInfo } from './index.js';
-import { SegmentReader } from './scan.js';
+import type { BinlogIndex, SegmentInfo } from './binlog-index.js';
 import { type Damage, segmentPath } from './segment.js';
+import { dropCatalogue } from './segment-index.js';
+import { SegmentReader } from './segment-reader.js';
 
 export async function scrubSegments(
   files: Files,

@@ -11,7 +11,7 @@
  * That a file which is not the last one lost its tail shows in the next one's header.
  */
 import { crc32c } from '@node-rs/crc32';
-import { ByteReader, ByteWriter, FormatError } from '../../bytes.js';
+import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import type { ReplicaId } from './binlog.js';
 import { findFrame, type GoodFrame, parseFrame } from './record.js';
 

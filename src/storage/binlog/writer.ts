@@ -7,16 +7,16 @@
  *
  * Any failure of a write or a sync is final: what is on the disk is unknown, so nothing is tried again, and everything that waits or comes
  * later is rejected. A full disk is another matter: the segment is cut back to its last good frame, and the same bytes go there when there
- * is room (disk-gauge.ts); until then nothing of the batch is durable, and nobody is told that it is.
+ * is room (storage/disk-space.ts); until then nothing of the batch is durable, and nobody is told that it is.
  *
  * A batch never spans segments. A new segment is created, its header synced and its name synced before a batch goes there.
  *
  * Writes that may be synced later gather until a sync comes: with the next append that wants one, when asked for, when too much has
  * gathered, or before the segment ends. Then all of them are durable together, and are told so first.
  */
-import { invariant } from '../../assert.js';
-import { pushAll } from '../../lists.js';
-import { DiskGauge, DiskRoom, type Space } from '../disk-gauge.js';
+import { invariant } from '../../util/assert.js';
+import { pushAll } from '../../util/lists.js';
+import { DiskGauge, DiskRoom, type Space } from '../disk-space.js';
 import type { AppendFile, Files } from '../files.js';
 import type {
   Binlog,
@@ -26,10 +26,9 @@ import type {
   ReplicaId,
   UnsyncedAppend,
 } from './binlog.js';
+import { type BinlogIndex, checkAppend, type Place, toStore } from './binlog-index.js';
 import { BoundsWriter } from './bounds.js';
-import { writeCatalogue } from './catalogue.js';
-import { entriesBytes, termRunsOfEntries } from './entries.js';
-import { type BinlogIndex, checkAppend, type Place, toStore } from './index.js';
+import { entriesBytes, termRunsOfEntries } from './entry-codec.js';
 import { BinlogPurge } from './purge.js';
 import { BinlogReader } from './reader.js';
 import { BatchEncoder, FRAME_HEADER_BYTES, type StoredRecord } from './record.js';
@@ -42,6 +41,7 @@ import {
   segmentOfName,
   segmentPath,
 } from './segment.js';
+import { writeCatalogue } from './segment-index.js';
 
 /** Largest batch, so that a sync never waits for a flood of later records. */
 const BATCH_BYTES_MAX = 4 * 1024 * 1024;

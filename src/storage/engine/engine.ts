@@ -37,7 +37,7 @@ export type ReclaimScope = 'scheduled' | 'deleted' | 'all';
 
 export interface WriteOptions {
   readonly sync: boolean;
-  /** Where the disk is full a write waits until there is room (steady-engine.ts), unless it asks to be rejected: with DiskFull. */
+  /** Where the disk is full a write waits until there is room (reopening-engine.ts), unless it asks to be rejected: with DiskFull. */
   readonly whenFull?: 'reject';
 }
 

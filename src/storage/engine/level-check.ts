@@ -11,7 +11,7 @@
  */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { DamageError } from '../damage.js';
+import { DamageError } from '../corruption.js';
 import { batchNumbers, checkTable, scanLevelLog } from './level-format.js';
 import { type Manifest, readManifest } from './level-manifest.js';
 

@@ -8,21 +8,21 @@
  *   synced or not. That is in the contract (engine.ts): whoever needs a batch, syncs that batch.
  * - A snapshot that is open across writes can make it return overwritten rows. No caller can hold one (level-snapshots.ts).
  * - Its MANIFEST and LOG grow until it is reopened, so the engine reopens it when they reach a limit (level-files.ts).
- * - It keeps the disk space of deleted rows until new writes push them out. `reclaimSpace` compacts them on request (level-space.ts).
+ * - It keeps the disk space of deleted rows until new writes push them out. `reclaimSpace` compacts them on request (level-reclaim.ts).
  * What it does by itself: opening turns the old log into a table, synced with the manifest that names it (its `reuse_logs` is off).
  */
 import { access, mkdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ClassicLevel } from 'classic-level';
-import { syncFolder } from '../../sync-folder.js';
+import { syncFolder } from '../../util/sync-directory.js';
 import { isDiskFull } from '../disk-full.js';
 import type { Engine, EngineBatch, EngineIterator, EngineRange, ReclaimScope } from './engine.js';
 import { isFailedCompaction, LevelFiles, LOG_FILE_BYTES_MAX } from './level-files.js';
+import { DeletedRanges } from './level-reclaim.js';
 import { markRepaired, repairKeys, type SuspectKey } from './level-repair.js';
 import { LevelSnapshots } from './level-snapshots.js';
-import { DeletedRanges } from './level-space.js';
-import { ReadGatherer } from './read-gatherer.js';
+import { ReadGatherer } from './read-batcher.js';
 import { rangeAfter } from './rows.js';
 
 export interface LevelEngineOptions {

@@ -6,7 +6,7 @@
  * zeros too, and those of tables are not looked at at all (classic-level doesn't give the options out). So Talus looks.
  */
 import { crc32c } from '@node-rs/crc32';
-import { DamageError } from '../damage.js';
+import { DamageError } from '../corruption.js';
 import { unpackSnappy } from './snappy.js';
 
 export const LOG_BLOCK_BYTES = 32_768;

@@ -6,11 +6,11 @@
  */
 import { open, readFile, rename } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { ByteWriter } from '../../bytes.js';
-import { syncFolder } from '../../sync-folder.js';
-import { DamageError } from '../damage.js';
+import { ByteWriter } from '../../util/bytes.js';
+import { syncFolder } from '../../util/sync-directory.js';
+import { DamageError } from '../corruption.js';
+import { COMPARATOR, encodeLevelLog } from './level-encoder.js';
 import { LevelLogScanner, LOG_BLOCK_BYTES, VarintReader } from './level-format.js';
-import { COMPARATOR, encodeLevelLog } from './level-writer.js';
 
 export interface TableInfo {
   readonly level: number;

@@ -17,8 +17,8 @@ import { mkdir, readdir, rm } from 'node:fs/promises';
 import { setPriority } from 'node:os';
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
+import { levelFiles } from './level-encoder.js';
 import { yieldTurn } from './level-engine.js';
-import { levelFiles } from './level-writer.js';
 
 /** More tables than LevelDB maps. */
 const TABLES = 1010;

@@ -13,7 +13,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ClassicLevel } from 'classic-level';
-import { maxOf } from '../../lists.js';
+import { maxOf } from '../../util/lists.js';
 import { currentManifestName, type Manifest, userKey } from './level-manifest.js';
 import { assertNoReadError } from './level-snapshots.js';
 

@@ -10,7 +10,7 @@
  *
  * Iterators are as weak as the real engine's: steps are randomly short, and each step sees the writes that happened since the last one.
  */
-import { type Random, seededRandom } from '../../random.js';
+import { type Random, seededRandom } from '../../runtime/random.js';
 import type { Engine, EngineBatch, EngineIterator, EngineRange, EngineWrite } from './engine.js';
 import { rangeAfter } from './rows.js';
 

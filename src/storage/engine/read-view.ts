@@ -10,7 +10,7 @@
  * Invariant: an undo row is written before or with the first change of its row. An iterator reads the live rows first and the undo rows
  * second, so it finds the undo row of every change that it has seen.
  */
-import { invariant } from '../../assert.js';
+import { invariant } from '../../util/assert.js';
 import type {
   Engine,
   EngineBatch,
@@ -19,8 +19,8 @@ import type {
   EngineWrite,
   WriteOptions,
 } from './engine.js';
+import { EngineReopened } from './reopening-engine.js';
 import { keyAfter } from './rows.js';
-import { EngineReopened } from './steady-engine.js';
 
 /** The place where a view keeps its undo rows. */
 export interface UndoSpace {

@@ -4,7 +4,7 @@
  *
  *   varint length of the whole | elements: a tag byte, whose low two bits say literal (0) or copy (1, 2, 3), and what follows it
  */
-import { DamageError } from '../damage.js';
+import { DamageError } from '../corruption.js';
 
 export function unpackSnappy(input: Buffer): Buffer {
   const reader = new SnappyReader(input);

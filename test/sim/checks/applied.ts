@@ -5,9 +5,9 @@
 
 import { crc32c } from '@node-rs/crc32';
 import { CLUSTER_CLOCK_LEVEL } from '../../../src/cluster/features.js';
-import type { NodeSlot } from '../../../src/node/world/node-slot.js';
+import type { NodeSlot } from '../../../src/node/node-slot.js';
 import { decodeMembershipStep } from '../../../src/raft/membership.js';
-import { type CommandEntry, decodeEntry } from '../../../src/slot/model/entry.js';
+import { type CommandEntry, decodeEntry } from '../../../src/slot/model/log-entry.js';
 import type { BinlogEntry } from '../../../src/storage/binlog/binlog.js';
 import { mayBeBornLate } from './peek.js';
 import type { Tell } from './tell.js';

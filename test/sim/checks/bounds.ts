@@ -1,9 +1,10 @@
 /**
  * Nothing grows without a bound: what a node holds at any moment, against the bounds that its settings name.
  */
-import type { NodeSlot } from '../../../src/node/world/node-slot.js';
-import type { NodeSettings } from '../../../src/node/world/settings.js';
-import { releasedBy } from '../../../src/slot/model/steps.js';
+
+import type { NodeSettings } from '../../../src/node/config/settings.js';
+import type { NodeSlot } from '../../../src/node/node-slot.js';
+import { releasedBy } from '../../../src/slot/model/internal-commands.js';
 import type { Owner } from '../scheduler.js';
 import { leaderRole, queuedEntries, raftState, settledIndex, tailBytes } from './peek.js';
 import type { Tell } from './tell.js';

@@ -8,11 +8,11 @@
  * Quorum tables are judged by everything else in this folder as ever.
  */
 import type { Node } from '../../../src/node/node.js';
-import type { NodeSlot } from '../../../src/node/world/node-slot.js';
+import type { NodeSlot } from '../../../src/node/node-slot.js';
 import type { RaftLog } from '../../../src/raft/log.js';
 import type { Entry } from '../../../src/raft/message.js';
-import { decodeEntry } from '../../../src/slot/model/entry.js';
-import { writtenCommands } from '../../../src/slot/model/group-codec.js';
+import { decodeEntry } from '../../../src/slot/model/log-entry.js';
+import { writtenCommands } from '../../../src/slot/model/request-body-codec.js';
 import { wordOf } from '../async-workload.js';
 import type { Fate } from '../history.js';
 import { raftState } from './peek.js';

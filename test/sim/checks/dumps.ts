@@ -1,12 +1,12 @@
 /**
  * Equal replicas, byte for byte: what each node's engine holds of a group after a checkpoint, compared; and nothing else in it.
  */
-import type { NodeSlot } from '../../../src/node/world/node-slot.js';
-import { PartedEngine } from '../../../src/slot/engine/parted-engine.js';
-import { metaKey, nodeAreaRange, parseNodeKey, stateRange } from '../../../src/slot/model/keys.js';
+import type { NodeSlot } from '../../../src/node/node-slot.js';
+import { PartedEngine } from '../../../src/slot/engine/range-mapped-engine.js';
+import { metaKey, nodeAreaRange, parseNodeKey, stateRange } from '../../../src/slot/model/key-encoding.js';
+import { sealedRows } from '../../../src/storage/engine/checksum-engine.js';
 import type { Engine, EngineRange } from '../../../src/storage/engine/engine.js';
 import { allRows } from '../../../src/storage/engine/rows.js';
-import { sealedRows } from '../../../src/storage/engine/sealed-engine.js';
 import type { SimMachine } from '../sim-machine.js';
 import type { World } from '../world.js';
 

@@ -5,10 +5,10 @@
  * - A vote, a candidacy and an acknowledgement are on disk when they leave.
  * - What a replica opens with after a crash is no less than its disk held: term, vote, commit; and the engine's applied index.
  */
-import type { NodeSlot } from '../../../src/node/world/node-slot.js';
+import type { NodeSlot } from '../../../src/node/node-slot.js';
 import type { Configuration, MemberId, Message } from '../../../src/raft/message.js';
 import { quorumVote } from '../../../src/raft/quorum.js';
-import { nodeOf } from '../../../src/slot/model/descriptor.js';
+import { nodeOf } from '../../../src/slot/model/replica-descriptor.js';
 import type { SimFiles } from '../sim-files.js';
 import type { DurableImage, DurableLog } from './durable-image.js';
 import { durableIndex, raftState } from './peek.js';

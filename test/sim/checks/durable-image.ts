@@ -4,7 +4,7 @@
  * Independent of the recovery under test but for the frame itself: a frame replaces what it starts at or before, a copied one fills
  * holes, a mark or a log start covers what is before it. Reading goes on where it ended; after a crash it begins anew.
  */
-import { decodeDescriptor } from '../../../src/slot/model/descriptor.js';
+import { decodeDescriptor } from '../../../src/slot/model/replica-descriptor.js';
 import { decodeRecord, parseFrame, type StoredRecord } from '../../../src/storage/binlog/record.js';
 import {
   BINLOG_FOLDER,

@@ -4,13 +4,13 @@
  * The ranges are tracked here independently of the nodes: they start as the table was created, and change with the splits and merges in the logs.
  */
 import type { Topology } from '../../../src/cluster/topology.js';
-import { findRow } from '../../../src/commands/table.js';
-import { stateMachine } from '../../../src/scripting/machine.js';
-import type { CommandEntry } from '../../../src/slot/model/entry.js';
-import { type Group, keysOf } from '../../../src/slot/model/group.js';
-import { intervalOf } from '../../../src/slot/model/layout.js';
+import { findRow } from '../../../src/commands/core/command-table.js';
+import { stateMachine } from '../../../src/scripting/state-machine.js';
+import type { Step } from '../../../src/slot/model/internal-commands.js';
+import type { CommandEntry } from '../../../src/slot/model/log-entry.js';
 import { hasKey, type Interval, isSame, textOf } from '../../../src/slot/model/position.js';
-import type { Step } from '../../../src/slot/model/steps.js';
+import { type Group, keysOf } from '../../../src/slot/model/request-body.js';
+import { intervalOf } from '../../../src/slot/model/table-layout.js';
 import type { Tell } from './tell.js';
 
 export class KeyRanges {

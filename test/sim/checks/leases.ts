@@ -2,7 +2,7 @@
  * A lease is the promise of a quorum to follow nobody else while it lasts, and ends before the promise does, on whatever clocks. So
  * nobody's lease holds once another is elected in a later term; whether somebody reads by it then is chance.
  */
-import type { NodeSlot } from '../../../src/node/world/node-slot.js';
+import type { NodeSlot } from '../../../src/node/node-slot.js';
 import { clockMs } from './peek.js';
 import type { Tell } from './tell.js';
 

@@ -4,8 +4,8 @@
  * An acknowledged write is in the log, committed and applied, when its answer reaches the client. A write is in the log once at most:
  * nothing is tried again that may have been logged. One that was refused is never in it.
  */
-import type { CommandEntry } from '../../../src/slot/model/entry.js';
-import { writtenCommands } from '../../../src/slot/model/group-codec.js';
+import type { CommandEntry } from '../../../src/slot/model/log-entry.js';
+import { writtenCommands } from '../../../src/slot/model/request-body-codec.js';
 import type { Fate } from '../history.js';
 import type { Tell } from './tell.js';
 

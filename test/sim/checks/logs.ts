@@ -9,7 +9,7 @@
  *   is said of what Raft takes for applied: the leader's state may be ahead of it, and go back.
  */
 import { crc32c } from '@node-rs/crc32';
-import type { NodeSlot } from '../../../src/node/world/node-slot.js';
+import type { NodeSlot } from '../../../src/node/node-slot.js';
 import type { RaftLog } from '../../../src/raft/log.js';
 import type { Entry } from '../../../src/raft/message.js';
 import { mayBeBornLate, raftState, settledIndex } from './peek.js';

@@ -3,9 +3,9 @@
  */
 
 import type { Topology } from '../../../src/cluster/topology.js';
-import { desiredOf } from '../../../src/node/world/members.js';
+import { desiredOf } from '../../../src/node/topology/members.js';
 import type { MemberId } from '../../../src/raft/message.js';
-import { nodeOf } from '../../../src/slot/model/descriptor.js';
+import { nodeOf } from '../../../src/slot/model/replica-descriptor.js';
 import type { Tell } from './tell.js';
 
 interface Given {

@@ -5,14 +5,14 @@
  * (judge.ts, dumps.ts), and that nothing hangs (quiescence.ts). Whatever is asked after each event costs only what is new.
  */
 
-import type { NodeSlot } from '../../../src/node/world/node-slot.js';
-import type { NodeSettings } from '../../../src/node/world/settings.js';
-import type { NodeObserver } from '../../../src/node/world/world.js';
+import type { NodeSettings } from '../../../src/node/config/settings.js';
+import type { NodeSlot } from '../../../src/node/node-slot.js';
+import type { NodeObserver } from '../../../src/node/runtime.js';
 import type { Message } from '../../../src/raft/message.js';
-import { decodeClockMessage } from '../../../src/rpc/clock-codec.js';
-import type { RaftCodec } from '../../../src/rpc/codec.js';
-import { decodeHeartbeat } from '../../../src/rpc/heartbeat-codec.js';
-import type { Lane } from '../../../src/rpc/transport.js';
+import { decodeClockMessage } from '../../../src/rpc/codec/clock-codec.js';
+import { decodeHeartbeat } from '../../../src/rpc/codec/heartbeat-codec.js';
+import type { RaftCodec } from '../../../src/rpc/codec/raft-codec.js';
+import type { Lane } from '../../../src/rpc/transport/transport.js';
 import { decodeSnapshotAck, decodeSnapshotMessage } from '../../../src/slot/snapshot/codec.js';
 import type { Owner } from '../scheduler.js';
 import { Applied } from './applied.js';

@@ -3,7 +3,7 @@
  *
  * Read only. The code under test never knows that it is looked at.
  */
-import type { NodeSlot } from '../../../src/node/world/node-slot.js';
+import type { NodeSlot } from '../../../src/node/node-slot.js';
 import type { Leader } from '../../../src/raft/leader.js';
 import type { State } from '../../../src/raft/state.js';
 

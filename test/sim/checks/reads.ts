@@ -2,7 +2,7 @@
  * Reads, judged when their index is known and not only by what clients make of them: the index is no lower than what was committed
  * anywhere when the question was asked. Holds for rounds, for leases and for groups of one alike.
  */
-import type { NodeSlot } from '../../../src/node/world/node-slot.js';
+import type { NodeSlot } from '../../../src/node/node-slot.js';
 import type { Tell } from './tell.js';
 
 export class Reads {

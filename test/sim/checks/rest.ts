@@ -4,7 +4,7 @@
  * Once no client asks and all replicas are equal, every queue of every node must have run empty.
  */
 import type { Node } from '../../../src/node/node.js';
-import { keptUnits } from '../../../src/slot/model/kept-units.js';
+import { keptUnits } from '../../../src/slot/txn/txn-records.js';
 import { isLoading, queuedEntries } from './peek.js';
 
 /** What is still under way on a node, in words; empty at rest. */

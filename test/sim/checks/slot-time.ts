@@ -2,8 +2,8 @@
  * Slot time keeps to true time: whoever leads and whoever was away, an entry is stamped with what the wall clocks allow, or a
  * moment less. All wall clocks are off by so much at most, and slot time is drawn towards them or steps to one of them.
  */
-import type { NodeSlot } from '../../../src/node/world/node-slot.js';
-import { decodeEntry } from '../../../src/slot/model/entry.js';
+import type { NodeSlot } from '../../../src/node/node-slot.js';
+import { decodeEntry } from '../../../src/slot/model/log-entry.js';
 import { raftState } from './peek.js';
 import type { Tell } from './tell.js';
 

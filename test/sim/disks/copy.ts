@@ -2,7 +2,7 @@
  * A slot's copy on a disk, and what the copies that are up make of it in a moment: elections, replication, commit and changes of members, as Raft
  * has them, without messages. Configurations and the leader's next step are those of the program.
  */
-import { planMembers } from '../../../src/node/world/membership-plan.js';
+import { planMembers } from '../../../src/node/topology/membership-plan.js';
 import {
   aloneWith,
   configurationAfter,
@@ -14,7 +14,7 @@ import {
   planMembership,
 } from '../../../src/raft/membership.js';
 import type { Configuration, MemberId } from '../../../src/raft/message.js';
-import type { Random } from '../../../src/random.js';
+import type { Random } from '../../../src/runtime/random.js';
 
 /** Moments until a newcomer has all, about. */
 const COPYING = 20;

@@ -2,7 +2,7 @@
  * Machines die, some with their disks; an operator does what the program advises, in any order; more machines die. In the end all advice is
  * followed, and each slot of which a disk was left serves all answered writes that it held.
  */
-import { copiesFor, wantedCopies } from '../../../src/pm/copies/count.js';
+import { copiesFor, wantedCopies } from '../../../src/pm/replicas/replica-count.js';
 import { Operator } from './operator.js';
 import { DiskWorld } from './world.js';
 

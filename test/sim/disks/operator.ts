@@ -2,10 +2,10 @@
  * An operator who does what the program says: texts of `talus status`, of `talus doctor` and of refusals are read for commands, and these are
  * typed, in any order. The operator knows one thing that the program can't: which machines are lost, and which are only down.
  */
-import { findingsOf, wordFor } from '../../../src/cli/findings.js';
-import type { Recovered } from '../../../src/pm/copies/recovery.js';
+import { findingsOf, wordFor } from '../../../src/cli/diagnostics/doctor-findings.js';
 import { PmError } from '../../../src/pm/errors.js';
 import { HealthView } from '../../../src/pm/health/health-view.js';
+import type { Recovered } from '../../../src/pm/replicas/unsafe-recovery.js';
 import { nodeViews, slotViews } from '../../../src/pm/services/views.js';
 import type { DiskWorld, Machine } from './world.js';
 

@@ -5,15 +5,15 @@
  */
 import { FEATURE_LEVEL } from '../../../src/cluster/features.js';
 import type { NodeReport, ReplicaReport, Topology } from '../../../src/cluster/topology.js';
-import { silentLog } from '../../../src/env.js';
-import { desiredOf, reportedConfiguration } from '../../../src/node/world/members.js';
-import { TopologyView } from '../../../src/node/world/topology.js';
+import { desiredOf, reportedConfiguration } from '../../../src/node/topology/members.js';
+import { TopologyView } from '../../../src/node/topology/topology-view.js';
 import type { Manager } from '../../../src/pm/manager.js';
 import type { NodeSession } from '../../../src/pm/nodes/registry.js';
 import { emptyConfiguration, isVoter, membersOf } from '../../../src/raft/membership.js';
 import type { MemberId } from '../../../src/raft/message.js';
-import { type Random, seededRandom } from '../../../src/random.js';
-import { memberOf, nodeOf } from '../../../src/slot/model/descriptor.js';
+import { silentLog } from '../../../src/runtime/env.js';
+import { type Random, seededRandom } from '../../../src/runtime/random.js';
+import { memberOf, nodeOf } from '../../../src/slot/model/replica-descriptor.js';
 import { Scheduler } from '../scheduler.js';
 import { SimPlacement } from '../sim-placement.js';
 import { Copy, step } from './copy.js';

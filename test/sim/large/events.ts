@@ -1,6 +1,6 @@
 /** What befalls a large cluster, in the order in which it makes sense. Each ends when the cluster has come to rest again. */
 import assert from 'node:assert/strict';
-import { seededRandom } from '../../../src/random.js';
+import { seededRandom } from '../../../src/runtime/random.js';
 import type { Fate } from '../history.js';
 import { type Next, SimClient } from '../sim-clients.js';
 import type { SimMachine } from '../sim-machine.js';

@@ -5,13 +5,13 @@
  * Racks are zones: no two copies of a slot stand in the same one.
  */
 import { FEATURE_LEVEL } from '../../../src/cluster/features.js';
-import type { Log } from '../../../src/env.js';
-import { nodeConfigSchema, settingsOf } from '../../../src/node/world/config.js';
-import type { NodeSettings } from '../../../src/node/world/settings.js';
+import { nodeConfigSchema, settingsOf } from '../../../src/node/config/config.js';
+import type { NodeSettings } from '../../../src/node/config/settings.js';
 import { pmConfigSchema } from '../../../src/pm/config.js';
 import { groupsOf } from '../../../src/pm/model.js';
 import { growthLimits } from '../../../src/pm/server.js';
-import { seededRandom } from '../../../src/random.js';
+import type { Log } from '../../../src/runtime/env.js';
+import { seededRandom } from '../../../src/runtime/random.js';
 import { QUIET_WORLD } from '../crash-script.js';
 import { type Owner, Scheduler } from '../scheduler.js';
 import { ClientConnection, type ClientEvents } from '../sim-client.js';

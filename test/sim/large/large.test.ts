@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { type MoveNode, planMoves } from '../../../src/pm/moves/plan.js';
+import { type MoveNode, planMoves } from '../../../src/pm/operations/move-plan.js';
 import type { Steps } from '../../growth/steps.js';
 import { EVENTS, type LargeEvent, splitNewTable } from './events.js';
 import type { LargeShape } from './large-world.js';

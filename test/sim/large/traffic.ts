@@ -1,5 +1,5 @@
 /** What nodes and the manager send and save, counted where it leaves them. */
-import type { Lane, NodeId } from '../../../src/rpc/transport.js';
+import type { Lane, NodeId } from '../../../src/rpc/transport/transport.js';
 import type { AppendFile, Files } from '../../../src/storage/files.js';
 
 /** Of one node, or of the manager. */
@@ -10,9 +10,9 @@ export interface Amounts {
   savedBytes: number;
 }
 
-/** The first byte of a heartbeat (src/rpc/heartbeat-codec.ts). To call its decoder here would count as steps of the node. */
+/** The first byte of a heartbeat (src/rpc/codec/heartbeat-codec.ts). To call its decoder here would count as steps of the node. */
 const HEARTBEAT = 0;
-/** The first byte of the messages that compare clocks (src/rpc/clock-codec.ts). Like heartbeats, they don't depend on slots. */
+/** The first byte of the messages that compare clocks (src/rpc/codec/clock-codec.ts). Like heartbeats, they don't depend on slots. */
 const CLOCK = 0x50;
 
 const nothing = (): Amounts => ({ messages: 0, bytes: 0, savedBytes: 0 });

@@ -1,0 +1,164 @@
+/**
+ * `talus operation list|cancel`, `talus rebalance`, and how commands wait for an operation.
+ *
+ * PM carries operations out by itself: ending a command that waits doesn't end its operation.
+ */
+import type { Command } from 'commander';
+import type { AdminClient } from '../../rpc/admin/admin-client.js';
+import type { AdminOperation } from '../../rpc/admin/admin-wire.js';
+import { pause, silentLog } from '../../runtime/env.js';
+import { systemEnv } from '../../runtime/system-env.js';
+import {
+  addClientOptions,
+  integerOption,
+  textTable,
+  whenUnavailable,
+  withAdmin,
+} from '../common/admin-client.js';
+
+export interface WaitOptions extends Readonly<Record<string, unknown>> {
+  readonly wait?: boolean;
+  readonly timeout: number;
+}
+
+const TIMEOUT_SECONDS = 3600;
+const POLL_MS = 500;
+const BAR_WIDTH = 30;
+
+export function addWaitOptions(command: Command): Command {
+  return addClientOptions(command)
+    .option('--wait', 'until it is done, with its progress')
+    .option('--timeout <seconds>', 'wait no longer', integerOption('--timeout', 1), TIMEOUT_SECONDS);
+}
+
+export function registerOperations(program: Command): void {
+  addWaitOptions(program.command('rebalance').description('spread the copies of slots evenly over the nodes'))
+    .option('--dry-run', 'only show what would be moved')
+    .action(rebalance);
+  const operation = program.command('operation').description('what drain, move and rebalance have begun');
+  addClientOptions(operation.command('list').description('list those that run, and the newest that ended'))
+    .option('--json', 'one JSON document')
+    .action(list);
+  addClientOptions(
+    operation.command('cancel <id>').description('begin no further move; copies on their way arrive'),
+  ).action(async (id: string, options: Readonly<Record<string, unknown>>) => {
+    const number = integerOption('id', 1)(id);
+    const cancelled = await withAdmin(options, (client) => client.cancelOperation(number));
+    process.stdout.write(`${sentenceOf(cancelled)}\n`);
+  });
+}
+
+/** Prints what was begun and, with --wait, the progress until it has ended. */
+export async function follow(
+  client: AdminClient,
+  operation: AdminOperation,
+  { wait, timeout }: WaitOptions,
+): Promise<void> {
+  process.stdout.write(`${sentenceOf(operation)}\n`);
+  if (!wait) return;
+  const env = systemEnv(silentLog);
+  const deadlineMs = env.monotonicMs() + timeout * 1000;
+  const progress = new Progress();
+  let last = operation;
+  while (last.state === 'running') {
+    if (env.monotonicMs() >= deadlineMs) {
+      progress.end();
+      throw new Error(`after ${timeout} seconds: ${sentenceOf(last)}; it goes on`);
+    }
+    await pause(env, POLL_MS);
+    // While PM is away the command goes on waiting: another PM continues the operation.
+    const all = await client.listOperations().catch((error: unknown) => {
+      whenUnavailable(error);
+      return [last];
+    });
+    last = all.find(({ id }) => id === operation.id) ?? last;
+    progress.show(last, env.wallMs());
+  }
+  progress.end();
+  process.stdout.write(`${sentenceOf(last)}\n`);
+  if (last.state !== 'done') throw new Error(`operation ${last.id} was ${last.state}`);
+}
+
+async function rebalance(options: WaitOptions & { readonly dryRun?: boolean }): Promise<void> {
+  await withAdmin(options, async (client) => {
+    const { moves, operation } = await client.rebalance({ dryRun: options.dryRun === true });
+    if (moves.length === 0) {
+      process.stdout.write('nothing to move: the nodes hold about equally much\n');
+      return;
+    }
+    if (options.dryRun) {
+      const names = new Map((await client.listNodes()).map(({ nodeId, name }) => [nodeId, name]));
+      const named = (nodeId: number): string => `${names.get(nodeId)} (${nodeId})`;
+      const rows = moves.map(({ table, slot, fromNodeId, toNodeId }) => [
+        ...[table, slot, named(fromNodeId), named(toNodeId)],
+      ]);
+      process.stdout.write(`${textTable(['TABLE', 'SLOT', 'FROM', 'TO'], rows)}\n`);
+      return;
+    }
+    await follow(client, operation!, options);
+  });
+}
+
+async function list(options: Readonly<Record<string, unknown>>): Promise<void> {
+  const operations = await withAdmin(options, (client) => client.listOperations());
+  if (options.json) {
+    process.stdout.write(`${JSON.stringify(operations)}\n`);
+    return;
+  }
+  const rows = operations.map(({ id, state, copies, copiesLeft, startedAtMs, text }) => [
+    id,
+    state,
+    `${Math.max(0, copies - copiesLeft)}/${copies}`,
+    new Date(startedAtMs).toISOString().replace(/\.\d+Z$/, 'Z'),
+    text,
+  ]);
+  process.stdout.write(`${textTable(['ID', 'STATE', 'COPIES', 'BEGUN', 'WHAT'], rows)}\n`);
+}
+
+function sentenceOf(operation: AdminOperation): string {
+  const { id, state, text, copies, copiesLeft } = operation;
+  const what = isOfSlots(operation) ? 'slots' : 'copies';
+  const left = state === 'running' ? `: ${copiesLeft} of ${copies} ${what} left` : '';
+  return `operation ${id}, ${text}: ${state}${left}`;
+}
+
+/** True for operations that split or merge slots, and move no copies. */
+function isOfSlots({ kind }: AdminOperation): boolean {
+  return kind === 'split' || kind === 'merge' || kind === 'slots';
+}
+
+/** One line that is overwritten on a terminal; elsewhere a line for each change. */
+class Progress {
+  private said = '';
+
+  show(operation: AdminOperation, nowMs: number): void {
+    const { copies, copiesLeft, keys = 0, keysLeft = 0, bytes = 0, bytesLeft = 0, startedAtMs } = operation;
+    const done = Math.max(0, copies - copiesLeft);
+    const moved = `${done} of ${copies} ${isOfSlots(operation) ? 'slots' : 'copies moved'}`;
+    if (!process.stderr.isTTY) return this.line(moved);
+    // Slots differ in size, so the share of bytes is shown where it is known.
+    const share = bytes > 0 ? doneShare(bytes, bytesLeft) : doneShare(copies, copiesLeft);
+    const secondsLeft = Math.round(((nowMs - startedAtMs) / 1000) * (1 / share - 1));
+    const estimate = share > 0 && share < 1 ? `, about ${secondsLeft} s left` : '';
+    const size = bytes > 0 ? `, ${keysLeft} of ${keys} keys and ${mebibytes(bytesLeft)} MiB to go` : '';
+    const bar = '#'.repeat(Math.round(share * BAR_WIDTH)).padEnd(BAR_WIDTH);
+    process.stderr.write(`\r\x1b[K[${bar}] ${moved}${size}${estimate}`);
+  }
+
+  end(): void {
+    if (process.stderr.isTTY) process.stderr.write('\r\x1b[K');
+  }
+
+  private line(text: string): void {
+    if (text !== this.said) process.stderr.write(`${text}\n`);
+    this.said = text;
+  }
+}
+
+function doneShare(all: number, left: number): number {
+  return all === 0 ? 1 : Math.max(0, all - left) / all;
+}
+
+function mebibytes(bytes: number): number {
+  return Math.ceil(bytes / (1024 * 1024));
+}

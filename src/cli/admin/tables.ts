@@ -1,0 +1,184 @@
+/**
+ * `talus table create|list|replicas|slots|password|drop`.
+ */
+import { createInterface } from 'node:readline/promises';
+import { Writable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
+import type { Command } from 'commander';
+import { readSecretFile, secretIn } from '../../runtime/config-parsing.js';
+import { addClientOptions, integerOption, many, textTable, withAdmin } from '../common/admin-client.js';
+import { plainName, replicasText, tableJson } from '../diagnostics/status.js';
+import { addWaitOptions, follow, type WaitOptions } from './operations.js';
+import { registerReplicas } from './table-replicas.js';
+
+interface PasswordSource extends Readonly<Record<string, unknown>> {
+  readonly passwordFile?: string;
+  readonly passwordPrompt?: boolean;
+}
+
+interface CreateOptions extends PasswordSource {
+  readonly slots?: number;
+  readonly replicas?: number;
+  readonly mode: string;
+  readonly by: string;
+}
+
+/** --password-file with this name reads standard input. */
+const STDIN = '-';
+
+export function registerTable(program: Command): void {
+  const table = program.command('table').description('create, list, change and drop tables');
+  registerCreate(table);
+  registerReplicas(table);
+  registerSlots(table);
+  registerPassword(table);
+  addClientOptions(table.command('list').description('list tables'))
+    .option('--json', 'one JSON document')
+    .action(list);
+  addClientOptions(table.command('drop <name>').description('drop a table and its data, for good'))
+    .option('--yes', 'really')
+    .action(drop);
+}
+
+function registerCreate(table: Command): void {
+  addClientOptions(table.command('create <name>').description('create a table'))
+    .option(
+      '--slots <number>',
+      'least slots, 1 to 16384 (default 1): it is split as it grows',
+      integerOption('--slots', 1),
+    )
+    .option(
+      '--by <hash|range>',
+      'range: keys lie in the order of their names; it begins with one slot and is split as it grows',
+      'hash',
+    )
+    .option(
+      '--replicas <number>',
+      '1, 3, 5 or 7 (default 3, or what the nodes allow)',
+      integerOption('--replicas', 1),
+    )
+    .option('--mode <quorum|async>', 'when a write is answered', 'quorum')
+    .option('--password-file <file>', 'file that holds the password')
+    .option('--password-prompt', 'ask for the password')
+    .action(create);
+}
+
+function registerSlots(table: Command): void {
+  const command = table
+    .command('slots <name> <number>')
+    .description('split or merge slots of a table until it has so many, while clients go on');
+  addWaitOptions(command).action((name: string, numberText: string, options: WaitOptions) =>
+    withAdmin(options, async (client) => {
+      const slots = integerOption('number', 1)(numberText);
+      await follow(client, await client.setTableSlots({ table: name, slots }), options);
+    }),
+  );
+}
+
+function registerPassword(table: Command): void {
+  const command = table
+    .command('password <name>')
+    .description('give a table another password: the one before stays valid until --drop-old');
+  addClientOptions(command)
+    .option('--password-file <file>', 'file that holds the new password (default: standard input)')
+    .option('--password-prompt', 'ask for the new password')
+    .option('--drop-old', 'only the newest password is valid from now on; alone, no new one is set')
+    .action(setPassword);
+}
+
+interface PasswordOptions extends PasswordSource {
+  readonly dropOld?: boolean;
+}
+
+async function setPassword(name: string, options: PasswordOptions): Promise<void> {
+  const { passwordFile, passwordPrompt, dropOld = false } = options;
+  const isNew = !dropOld || passwordFile !== undefined || passwordPrompt === true;
+  const source = passwordPrompt || process.stdin.isTTY ? { passwordPrompt: true } : { passwordFile: STDIN };
+  const password = isNew ? await passwordOf(passwordFile === undefined ? source : { passwordFile }) : '';
+  const table = await withAdmin(options, (client) => client.setTablePassword({ name, password, dropOld }));
+  const older = table.olderPasswordValid
+    ? `the one before stays valid until: talus table password ${name} --drop-old`
+    : 'no other is valid';
+  process.stdout.write(
+    `table ${name} ${isNew ? 'has the new password' : 'keeps its newest password'}; ${older}\n`,
+  );
+}
+
+async function create(name: string, options: CreateOptions): Promise<void> {
+  if (options.mode !== 'quorum' && options.mode !== 'async') {
+    throw new Error(`--mode: ${JSON.stringify(options.mode)} is not valid, expected quorum or async`);
+  }
+  if (options.by !== 'hash' && options.by !== 'range') {
+    throw new Error(`--by: ${JSON.stringify(options.by)} is not valid, expected hash or range`);
+  }
+  const byRange = options.by === 'range';
+  const mode = options.mode === 'async' ? 'TABLE_MODE_ASYNC' : 'TABLE_MODE_QUORUM';
+  const password = await passwordOf(options);
+  const { slots, replicas } = options;
+  const made = await withAdmin(options, (client) =>
+    client.createTable({ name, mode, password, byRange, slots: slots ?? 0, replicas: replicas ?? 0 }),
+  );
+  if (byRange && !made.byRange)
+    throw new Error(
+      `table ${name} was made by hash: PM is of a version that knows no others. Drop it, and upgrade PM`,
+    );
+  process.stdout.write(`table ${made.name} created: ${many(made.slots, 'slot')} x ${replicasText(made)}\n`);
+}
+
+async function list(options: Readonly<Record<string, unknown>>): Promise<void> {
+  const tables = await withAdmin(options, (client) => client.listTables());
+  if (options.json) {
+    process.stdout.write(`${JSON.stringify(tables.map(tableJson))}\n`);
+    return;
+  }
+  const rows = tables.map((table) => [
+    table.tableId,
+    table.name,
+    table.slots,
+    (table.replicasWanted ?? 0) > table.replicas
+      ? `${table.replicas} of ${table.replicasWanted}`
+      : table.replicas,
+    plainName(table.mode),
+    table.passwordProtected ? (table.olderPasswordValid ? 'two' : 'yes') : 'no',
+    table.byRange ? 'range' : 'hash',
+  ]);
+  process.stdout.write(`${textTable(['ID', 'NAME', 'SLOTS', 'REPLICAS', 'MODE', 'PASSWORD', 'BY'], rows)}\n`);
+}
+
+async function drop(name: string, options: Readonly<Record<string, unknown>>): Promise<void> {
+  if (!options.yes) throw new Error(`table ${name} and its data would be gone for good: repeat with --yes`);
+  await withAdmin(options, (client) => client.dropTable(name));
+  process.stdout.write(`table ${name} dropped\n`);
+}
+
+/** The password; empty: none. It is never taken from the command's arguments, which every user of the machine can read. */
+async function passwordOf(options: PasswordSource): Promise<string> {
+  const password = await givenPassword(options);
+  if (password === '') throw new Error('the password is empty');
+  return password ?? '';
+}
+
+async function givenPassword(options: PasswordSource): Promise<string | undefined> {
+  if (options.passwordFile !== undefined) {
+    if (options.passwordFile !== STDIN) return readSecretFile(options.passwordFile);
+    return secretIn(await buffer(process.stdin), 'the standard input');
+  }
+  if (!options.passwordPrompt) return undefined;
+  const first = await ask('password: ');
+  if (first !== (await ask('again: '))) throw new Error('the two passwords differ');
+  return first;
+}
+
+/** Reads a line without showing it. */
+async function ask(question: string): Promise<string> {
+  if (!process.stdin.isTTY) throw new Error('--password-prompt needs a terminal; use --password-file');
+  process.stderr.write(question);
+  const silent = new Writable({ write: (_chunk, _encoding, done) => done() });
+  const lines = createInterface({ input: process.stdin, output: silent, terminal: true });
+  try {
+    return await lines.question('');
+  } finally {
+    lines.close();
+    process.stderr.write('\n');
+  }
+}

@@ -1,0 +1,81 @@
+/**
+ * Supplies admin commands with the keys of the node on this machine, whichever member of its cluster they are sent to.
+ *
+ * A machine may also be used to administer other clusters. For an address that the node does not know, a TLS handshake decides whether it belongs to
+ * the node's cluster. The handshake presents neither a certificate nor the token, so another cluster never sees them.
+ */
+import { connect } from 'node:tls';
+import { MEMBER_NAME } from '../../rpc/security/credentials.js';
+import { environmentName } from '../../runtime/config.js';
+import { readPemFile } from '../../runtime/config-parsing.js';
+import { type OwnCluster, ownCluster } from '../config/node-directory.js';
+
+type Options = Readonly<Record<string, unknown>>;
+
+const TOKEN_OPTIONS = ['clusterToken', 'clusterTokenFile'];
+const TLS_OPTIONS = ['tlsCertFile', 'tlsKeyFile', 'tlsCaFile'];
+const HANDSHAKE_TIMEOUT_MS = 3000;
+
+/** Whether a flag or an environment variable sets one of these options. */
+export function isGiven(options: Options, keys: readonly string[]): boolean {
+  return keys.some((key) => options[key] !== undefined || process.env[environmentName(key)] !== undefined);
+}
+
+export function hasCredentials(options: Options): boolean {
+  return isGiven(options, [...TOKEN_OPTIONS, ...TLS_OPTIONS]);
+}
+
+/** Returns the node's token file and TLS files, except those that the operator has set. */
+export function missingCredentials(own: OwnCluster, options: Options): Options {
+  const { clusterTokenFile, tlsCertFile, tlsKeyFile, tlsCaFile } = own;
+  return {
+    ...(!isGiven(options, TOKEN_OPTIONS) && { clusterTokenFile }),
+    ...(!isGiven(options, TLS_OPTIONS) && { tlsCertFile, tlsKeyFile, tlsCaFile }),
+  };
+}
+
+/** Returns the credentials that `options` lack if one of the addresses belongs to the cluster of this machine's node, and none otherwise. */
+export async function credentialsFor(addresses: readonly string[], options: Options): Promise<Options> {
+  if (isGiven(options, TOKEN_OPTIONS) && isGiven(options, TLS_OPTIONS)) return {};
+  const own = await findUsableCluster();
+  if (own === undefined) return {};
+  for (const address of addresses) {
+    const peer = await identifyPeer(own, address);
+    if (peer !== 'unreachable') return peer === 'member' ? missingCredentials(own, options) : {};
+  }
+  return {};
+}
+
+/** A broken node.yaml on this machine must not block commands that are meant for another cluster. */
+export function findUsableCluster(): Promise<OwnCluster | undefined> {
+  return ownCluster().catch((error: Error) => {
+    process.stderr.write(`talus: ignoring the keys of the node on this machine: ${error.message}\n`);
+    return undefined;
+  });
+}
+
+type Peer = 'member' | 'foreign' | 'unreachable';
+
+export async function identifyPeer({ pm, tlsCaFile }: OwnCluster, address: string): Promise<Peer> {
+  if (pm.includes(address)) return 'member';
+  const [, host, port] = /^\[?(.+?)\]?:(\d{1,5})$/.exec(address) ?? [];
+  if (tlsCaFile === undefined || host === undefined || Number(port) > 65_535) return 'unreachable';
+  // Only the issuer matters here. The command's own connection verifies the name.
+  const trust = { ca: readPemFile(tlsCaFile), checkServerIdentity: () => undefined };
+  const socket = connect({
+    host,
+    port: Number(port),
+    servername: MEMBER_NAME,
+    ALPNProtocols: ['h2'],
+    ...trust,
+  });
+  return new Promise<Peer>((resolve) => {
+    let failure: Peer = 'unreachable';
+    socket.once('connect', () => {
+      failure = 'foreign';
+    });
+    socket.once('secureConnect', () => resolve('member'));
+    socket.on('error', () => resolve(failure));
+    socket.setTimeout(HANDSHAKE_TIMEOUT_MS, () => resolve(failure));
+  }).finally(() => socket.destroy());
+}

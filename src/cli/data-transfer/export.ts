@@ -1,0 +1,86 @@
+/**
+ * `talus export`: a table as an RDB file that a Redis loads.
+ */
+import { open, rename, rm } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import type { Command } from 'commander';
+import { filledPath } from '../../runtime/config-parsing.js';
+import { silentLog } from '../../runtime/env.js';
+import { systemEnv } from '../../runtime/system-env.js';
+import { syncFolder } from '../../util/sync-directory.js';
+import { ProgressLine } from '../common/progress-line.js';
+import { DEFAULT_NODE, type TlsOptions, targetAddress } from './import.js';
+
+interface Options extends TlsOptions {
+  readonly rdb: string;
+  readonly from: string;
+  readonly passwordFile?: string;
+  readonly table?: string;
+}
+
+export function registerExport(program: Command): void {
+  program
+    .command('export')
+    .description('write a table into an RDB file, which a Redis 7 loads')
+    .requiredOption('--rdb <file>', 'the file; one of that name is replaced when the new one is whole')
+    .option(
+      '--from <host:port>',
+      'any node; a redis:// or rediss:// address may name a user, too',
+      DEFAULT_NODE,
+    )
+    .option('--password-file <file>', "file that holds the table's password")
+    .option('--table <name>', 'which table (default: database 0)')
+    .option('--tls-ca-file <file>', 'PEM certificate of the authority, for rediss://')
+    .option('--tls-cert-file <file>', 'PEM certificate to show to a server that wants one of its clients')
+    .option('--tls-key-file <file>', 'its key')
+    .action(run);
+}
+
+async function run(options: Options): Promise<void> {
+  const { SteadyClient } = await import('../../import-export/client/reconnecting-client.js');
+  const { rdb, from, passwordFile, table } = options;
+  const address = { ...targetAddress(from, options, passwordFile, table), database: table ?? '0' };
+  const client = await SteadyClient.open(address);
+  try {
+    const keys = await writeFile(filledPath(rdb), client);
+    process.stdout.write(`${keys} keys written to ${rdb}\n`);
+  } finally {
+    client.close();
+  }
+}
+
+/** Writes under another name first: an older file stays until the new one is complete on the disk. */
+async function writeFile(
+  path: string,
+  asker: import('../../import-export/client/command-runner.js').Asker,
+): Promise<number> {
+  const [{ exportedFile }, { Spool }] = await Promise.all([
+    import('../../import-export/export/table-export.js'),
+    import('../../import-export/export/spool.js'),
+  ]);
+  const env = systemEnv(silentLog);
+  const line = new ProgressLine(env);
+  const unfinished = `${path}.${process.pid}.tmp`;
+  const spool = new Spool(`${unfinished}.value`);
+  const file = await open(unfinished, 'wx');
+  let keys = 0;
+  const wrote = (): void => {
+    keys += 1;
+    line.show(() => `${keys} keys written`);
+  };
+  try {
+    for await (const bytes of exportedFile({ asker, env, spool, wrote })) await file.writeFile(bytes);
+    await file.sync();
+    await file.close();
+    await rename(unfinished, path);
+    await syncFolder(dirname(path));
+  } catch (error) {
+    await file.close().catch(() => {});
+    await rm(unfinished, { force: true });
+    throw error;
+  } finally {
+    line.end();
+    await spool.close();
+  }
+  return keys;
+}

@@ -1,0 +1,255 @@
+/**
+ * `talus status`: nodes, tables and slots as PM knows them, for people or as JSON of a shape that stays.
+ */
+import type { Command } from 'commander';
+import type { AdminClient } from '../../rpc/admin/admin-client.js';
+import type {
+  AdminCluster,
+  AdminNode,
+  AdminReplica,
+  AdminSlot,
+  AdminTable,
+} from '../../rpc/admin/admin-wire.js';
+import { pause, silentLog } from '../../runtime/env.js';
+import { systemEnv } from '../../runtime/system-env.js';
+import { addClientOptions, many, settledCluster, textTable, withAdmin } from '../common/admin-client.js';
+
+interface StatusOptions extends Readonly<Record<string, unknown>> {
+  readonly json?: boolean;
+  readonly watch?: boolean;
+}
+
+const WATCH_MS = 1000;
+const CLEAR_SCREEN = '\x1b[2J\x1b[H';
+
+export function registerStatus(program: Command): void {
+  const command = program.command('status').description('show nodes, tables and slots');
+  addClientOptions(command)
+    .option('--json', 'one JSON document')
+    .option('--watch', 'again every second, until interrupted')
+    .action((options: StatusOptions) => withAdmin(options, (client) => show(client, options)));
+}
+
+async function show(client: AdminClient, options: StatusOptions): Promise<void> {
+  const env = systemEnv(silentLog);
+  do {
+    const text = await settledCluster(client).then(
+      (cluster) => (options.json ? JSON.stringify(statusJson(cluster)) : statusText(cluster)),
+      (error: unknown) => {
+        // With --watch the command goes on, to show when PM is back.
+        if (!options.watch) throw error;
+        return error instanceof Error ? error.message : String(error);
+      },
+    );
+    const isScreen = options.watch && !options.json && process.stdout.isTTY;
+    process.stdout.write(`${isScreen ? CLEAR_SCREEN : ''}${text}\n`);
+    if (options.watch) await pause(env, WATCH_MS);
+  } while (options.watch);
+}
+
+/** The document of `--json`. Fields are added, never renamed or removed. */
+export function statusJson(cluster: AdminCluster): object {
+  return {
+    clusterId: cluster.clusterId,
+    epoch: cluster.epoch,
+    nodes: cluster.nodes.map(nodeJson),
+    tables: cluster.tables.map((table) => ({ ...tableJson(table), slots: table.slotList.map(slotJson) })),
+    risks: (cluster.risks ?? []).map(({ kind, text }) => ({ kind, text })),
+    pmVersion: cluster.pmVersion ?? '',
+  };
+}
+
+export function nodeJson(node: AdminNode): object {
+  const { nodeId, name, host, respPort, clusterPort, peerPort, httpPort, ...rest } = node;
+  const { pid, alive, leaders, zone, machine = '', slots = 0, draining = false, version = '' } = rest;
+  const ports = { respPort, clusterPort, peerPort, httpPort };
+  const certificate = node.certificateEndsMs ? { certificateEndsMs: node.certificateEndsMs } : {};
+  return {
+    nodeId,
+    name,
+    host,
+    ...ports,
+    pid,
+    alive,
+    leaders,
+    zone,
+    machine,
+    slots,
+    draining,
+    version,
+    ...(node.disconnected && { disconnected: true }),
+    ...certificate,
+  };
+}
+
+export function stateOf({ alive, disconnected, draining }: AdminNode): string {
+  if (!alive) return disconnected ? 'disconnected' : 'down';
+  return draining ? 'draining' : 'alive';
+}
+
+/** The node's version; earlier ones don't report it. */
+export function versionOf({ alive, version }: AdminNode): string {
+  return version || (alive ? 'earlier' : '-');
+}
+
+function certificateEndOf({ certificateEndsMs }: AdminNode): string {
+  return certificateEndsMs ? new Date(certificateEndsMs).toISOString().slice(0, 'yyyy-mm-dd'.length) : '-';
+}
+
+/** A table without its slots' states; `slotCount` because `slots` is their list in the status. */
+export function tableJson(table: AdminTable): object {
+  return {
+    tableId: table.tableId,
+    name: table.name,
+    slotCount: table.slots,
+    replicas: table.replicas,
+    replicasWanted: table.replicasWanted || table.replicas,
+    by: table.byRange ? 'range' : 'hash',
+    mode: plainName(table.mode),
+    passwordProtected: table.passwordProtected,
+    olderPasswordValid: table.olderPasswordValid,
+  };
+}
+
+/** `3 replicas`; `1 of 3 replicas` while there are too few machines. */
+export function replicasText({ replicas, replicasWanted = 0 }: AdminTable): string {
+  return `${replicas}${replicasWanted > replicas ? ` of ${replicasWanted}` : ''} replicas`;
+}
+
+export function plainName(wireName: string): string {
+  return wireName.replace(/^(TABLE_MODE|REPLICA_ROLE)_/, '').toLowerCase();
+}
+
+function slotJson(slot: AdminSlot): object {
+  const { groupId, leaderNodeId, term, lastIndex, commitIndex, appliedIndex } = slot;
+  const replicas = slot.replicas.map(({ unreachable, lagMs, ...replica }) => ({
+    ...replica,
+    role: plainName(replica.role),
+    ...(unreachable && { unreachable }),
+    ...(lagMs && { lagMs }),
+  }));
+  const { wishedNodeIds, voterNodeIds, learnerNodeIds, joint, asWished, missingNodeIds = [] } = slot;
+  const full = slot.full ? { full: slot.full } : {};
+  const members = { wishedNodeIds, voterNodeIds, learnerNodeIds, joint, asWished, missingNodeIds, ...full };
+  const { keysOf, isRecoverable = false } = slot;
+  return {
+    ...{ slot: slot.slot, groupId, leaderNodeId, term, lastIndex, commitIndex, appliedIndex, replicas },
+    ...members,
+    isRecoverable,
+    ...(keysOf && { keysOf }),
+  };
+}
+
+/** Whether the answer came from a manager that is cut off from the leading one. It has no reports, so all nodes would seem to be down. */
+export function isStateUnknown({ risks = [] }: AdminCluster): boolean {
+  return risks.some(({ kind }) => kind === 'unreachable-pm');
+}
+
+/** Begins with what is at risk, as that matters most. */
+export function statusText(cluster: AdminCluster): string {
+  const risks = (cluster.risks ?? []).map(({ text }) => `  ${text}`);
+  const pm = cluster.pmVersion ? `  PM ${cluster.pmVersion}` : '';
+  const head = `cluster ${cluster.clusterId}  epoch ${cluster.epoch}${pm}`;
+  const first = risks.length === 0 ? [] : [['AT RISK', ...risks].join('\n')];
+  if (isStateUnknown(cluster)) return [...first, head].join('\n\n');
+  const hasTls = cluster.nodes.some(({ certificateEndsMs }) => certificateEndsMs);
+  const nodes = textTable(
+    [
+      'NODE',
+      'NAME',
+      'RESP',
+      'CLUSTER',
+      'PEER',
+      'HTTP',
+      'PID',
+      'STATE',
+      'LEADS',
+      'VERSION',
+      ...(hasTls ? ['CERTIFICATE ENDS'] : []),
+    ],
+    cluster.nodes.map((node) => [
+      node.nodeId,
+      node.name,
+      `${node.host}:${node.respPort}`,
+      node.clusterPort,
+      node.peerPort,
+      node.httpPort,
+      node.pid === 0 ? '-' : node.pid,
+      stateOf(node),
+      node.leaders,
+      versionOf(node),
+      ...(hasTls ? [certificateEndOf(node)] : []),
+    ]),
+  );
+  return [...first, head, nodes, ...cluster.tables.map(tableText)].join('\n\n');
+}
+
+function tableText(table: AdminTable): string {
+  const leaderless = table.slotList.filter((slot) => slot.leaderNodeId === 0).length;
+  const led = leaderless === 0 ? 'every slot has a leader' : `${leaderless} slots without a leader`;
+  const changing = table.slotList.filter((slot) => slot.leaderNodeId !== 0 && !slot.asWished).length;
+  const short = table.slotList.filter(({ missingNodeIds = [] }) => missingNodeIds.length > 0).length;
+  const states = [
+    changing > 0 && `${changing} slots change members`,
+    short > 0 && `${short} slots lack copies`,
+    isSingle(table) && 'a single copy, as asked',
+  ];
+  const health = [led, ...states.filter(Boolean)].join('  ');
+  const head = `table ${table.name}  ${many(table.slots, 'slot')} x ${replicasText(table)}  ${plainName(table.mode)}  ${health}`;
+  const rows = table.slotList.map((slot) => [
+    slot.slot,
+    slot.keysOf ?? `${slot.firstHashSlot}-${slot.lastHashSlot}`,
+    slot.leaderNodeId === 0 ? '-' : slot.leaderNodeId,
+    slot.term,
+    slot.lastIndex,
+    slot.commitIndex,
+    slot.appliedIndex,
+    slot.replicas.map((replica) => replicaText(replica, slot)).join(' '),
+  ]);
+  const slots = textTable(
+    [
+      'SLOT',
+      table.byRange ? 'KEYS' : 'HASH SLOTS',
+      'LEADER',
+      'TERM',
+      'LAST',
+      'COMMIT',
+      'APPLIED',
+      'REPLICAS',
+    ],
+    rows,
+  );
+  return [head, slots, ...fullLines(table), ...damageLines(table)].join('\n');
+}
+
+function fullLines(table: AdminTable): readonly string[] {
+  return table.slotList.flatMap(({ slot, full = '' }) => (full === '' ? [] : [`slot ${slot} is ${full}`]));
+}
+
+function isSingle({ replicas, replicasWanted = 0 }: AdminTable): boolean {
+  return replicas === 1 && replicasWanted <= 1;
+}
+
+function damageLines(table: AdminTable): readonly string[] {
+  return table.slotList.flatMap(({ slot, replicas }) =>
+    replicas.flatMap(({ nodeId, damaged }) =>
+      damaged === '' ? [] : [`slot ${slot} on node ${nodeId} is damaged: ${damaged}`],
+    ),
+  );
+}
+
+/**
+ * The replica on node 2: `2` is caught up, `2(-17)` is 17 entries behind the leader's commit, `2(-40s)` has been lagging for 40 seconds,
+ * `2(unreachable)` is cut off from the leader, `2?` has not reported, `2!` is damaged, `+2` is being added, and `-2` is being removed.
+ */
+function replicaText(replica: AdminReplica, slot: AdminSlot): string {
+  const { nodeId } = replica;
+  if (replica.damaged !== '') return `${nodeId}!`;
+  if (replica.unreachable) return `${nodeId}(unreachable)`;
+  if (replica.lagMs) return `${nodeId}(-${Math.floor(replica.lagMs / 1000)}s)`;
+  if (replica.role === 'REPLICA_ROLE_UNSPECIFIED') return `${nodeId}?`;
+  const behind = slot.commitIndex - replica.lastIndex;
+  const comes = replica.role === 'REPLICA_ROLE_LEARNER';
+  const sign = !slot.wishedNodeIds.includes(nodeId) ? '-' : comes ? '+' : '';
+  return `${sign}${nodeId}${behind > 0 ? `(-${behind})` : ''}`;
+}

@@ -1,0 +1,110 @@
+/**
+ * `talus top`: what the cluster does at this moment, the busiest nodes, slots, commands and keys first. As text that is renewed every second, or
+ * as JSON of a stable form.
+ */
+import type { Command } from 'commander';
+import type { AdminClient } from '../../rpc/admin/admin-client.js';
+import type { AdminActivity } from '../../rpc/admin/admin-wire.js';
+import { pause, silentLog } from '../../runtime/env.js';
+import { systemEnv } from '../../runtime/system-env.js';
+import { quoted } from '../../util/quote.js';
+import {
+  addClientOptions,
+  integerOption,
+  textTable,
+  whenUnavailable,
+  withAdmin,
+} from '../common/admin-client.js';
+
+interface TopOptions extends Readonly<Record<string, unknown>> {
+  readonly json?: boolean;
+  readonly once?: boolean;
+  readonly rows: number;
+}
+
+const EVERY_MS = 1000;
+const CLEAR_SCREEN = '\x1b[2J\x1b[H';
+const ROWS = 10;
+const MIB = 1024 * 1024;
+
+export function registerTop(program: Command): void {
+  const command = program.command('top').description('show the busiest nodes, slots, commands and keys');
+  addClientOptions(command)
+    .option('--rows <number>', `at most so many of each (default ${ROWS})`, integerOption('rows', 1), ROWS)
+    .option('--once', 'show it once, as it does where the output is no terminal')
+    .option('--json', 'one JSON document, once')
+    .action((options: TopOptions) => withAdmin(options, (client) => show(client, options)));
+}
+
+async function show(client: AdminClient, { json, once, rows }: TopOptions): Promise<void> {
+  if (json) return void process.stdout.write(`${JSON.stringify(topJson(await client.getActivity(rows)))}\n`);
+  if (once || !process.stdout.isTTY)
+    return void process.stdout.write(`${topText(await client.getActivity(rows))}\n`);
+  for (const env = systemEnv(silentLog); ; await pause(env, EVERY_MS)) {
+    const text = await client.getActivity(rows).then(topText, whenUnavailable);
+    process.stdout.write(`${CLEAR_SCREEN}${text}\n`);
+  }
+}
+
+/** The document of `--json`. Fields are added, never renamed or removed. */
+function topJson({ keys, ...activity }: AdminActivity): object {
+  return {
+    ...activity,
+    keys: keys.map(({ key, ...rest }) => ({ key: Buffer.from(key).toString('latin1'), ...rest })),
+  };
+}
+
+export function topText(activity: AdminActivity): string {
+  const { commandsPerSecond, failedPerSecond, p50Micros, p99Micros, clients } = activity;
+  const failed = failedPerSecond > 0 ? `, ${rate(failedPerSecond)} of them failed` : '';
+  const head = `${rate(commandsPerSecond)} commands/s${failed}  p50 ${millis(p50Micros)} ms  p99 ${millis(p99Micros)} ms  ${clients} clients`;
+  const names = new Map(activity.nodes.map(({ nodeId, name }) => [nodeId, name]));
+  const nameOf = (nodeId: number): string => names.get(nodeId) ?? String(nodeId);
+  const nodes = textTable(
+    ['NODE', 'NAME', 'COMMANDS/S', 'BUSY %', 'CPU %', 'MEMORY MiB', 'CLIENTS', 'DISK FREE MiB'],
+    activity.nodes.map((node) => [
+      node.nodeId,
+      node.name,
+      ...[Math.round(node.commandsPerSecond), percent(node.busyPerMille), percent(node.cpuPerMille)],
+      ...[Math.round(node.memoryBytes / MIB), node.clients, Math.round(node.diskFreeBytes / MIB)],
+    ]),
+  );
+  const slots = textTable(
+    ['TABLE', 'SLOT', 'LEADER', 'COMMANDS/S'],
+    activity.slots.map((slot) => [
+      slot.table,
+      slot.slot,
+      nameOf(slot.leaderNodeId),
+      Math.round(slot.commandsPerSecond),
+    ]),
+  );
+  const commands = textTable(
+    ['COMMAND', 'COMMANDS/S', 'FAILED/S', 'P50 ms', 'P99 ms'],
+    activity.commands.map((command) => [
+      command.name,
+      ...[Math.round(command.commandsPerSecond), Math.round(command.failedPerSecond)],
+      ...[Number(millis(command.p50Micros)), Number(millis(command.p99Micros))],
+    ]),
+  );
+  const keys = textTable(
+    ['HOT KEY', 'NODE', 'SHARE %'],
+    activity.keys.map(({ key, nodeId, perMille }) => [
+      quoted(Buffer.from(key)),
+      nameOf(nodeId),
+      percent(perMille),
+    ]),
+  );
+  return [head, nodes, slots, commands, ...(activity.keys.length > 0 ? [keys] : [])].join('\n\n');
+}
+
+function rate(perSecond: number): string {
+  return String(Math.round(perSecond));
+}
+
+function percent(perMille: number): number {
+  return Math.round(perMille / 10);
+}
+
+function millis(micros: number): string {
+  return (micros / 1000).toFixed(micros < 10_000 ? 2 : 0);
+}

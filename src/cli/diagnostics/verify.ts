@@ -1,0 +1,72 @@
+/** `talus verify`: compares the replicas of every slot now, instead of waiting for the background check. */
+import type { Command } from 'commander';
+import type { AdminClient } from '../../rpc/admin/admin-client.js';
+import type { VerifyProblem, VerifyResponse } from '../../rpc/admin/verify-wire.js';
+import { silentLog } from '../../runtime/env.js';
+import { systemEnv } from '../../runtime/system-env.js';
+import { addClientOptions, many, withAdmin } from '../common/admin-client.js';
+import { ProgressLine } from '../common/progress-line.js';
+
+/** Exit code 1 is left to failures of the command itself. */
+const [EXIT_MISMATCH, EXIT_INCOMPLETE] = [2, 3];
+const MIB = 1 << 20;
+
+export function registerVerify(program: Command): void {
+  addClientOptions(
+    program
+      .command('verify [table]')
+      .description('compare the replicas of a table, or of all tables, and rebuild those that differ'),
+  )
+    .addHelpText(
+      'after',
+      `
+Exit codes: 0 if all replicas are equal, ${EXIT_MISMATCH} if some differed, ${EXIT_INCOMPLETE} if some could not be compared, 1 on any other error.`,
+    )
+    .action((table: string | undefined, options: Readonly<Record<string, unknown>>) =>
+      withAdmin(options, (client) => verify(client, table ?? '')),
+    );
+}
+
+async function verify(client: AdminClient, table: string): Promise<void> {
+  const line = new ProgressLine(systemEnv(silentLog));
+  const kinds = new Set<VerifyProblem['kind']>();
+  try {
+    for await (const progress of client.verify(table)) {
+      for (const problem of progress.problems) {
+        line.end();
+        process.stdout.write(`table ${problem.table}, slot ${problem.slot}: ${problem.text}\n`);
+        kinds.add(problem.kind);
+      }
+      if (progress.done) {
+        line.end();
+        return conclude(progress, kinds);
+      }
+      line.show(
+        () => `checked ${progress.slotsDone} of ${many(progress.slots, 'slot')}, ${amountOf(progress)}`,
+      );
+    }
+  } finally {
+    line.end();
+  }
+  throw new Error('PM ended the check before it was complete: run it again');
+}
+
+function conclude(result: VerifyResponse, kinds: ReadonlySet<VerifyProblem['kind']>): void {
+  const { slotsDone, slotsUnreplicated } = result;
+  const hasMismatch = kinds.has('diverged') || kinds.has('no-majority');
+  const verdict = hasMismatch
+    ? 'replicas differed'
+    : kinds.has('unchecked')
+      ? 'no difference was found, but some replicas were not compared'
+      : 'all replicas are equal';
+  const compared = slotsDone - slotsUnreplicated;
+  if (slotsUnreplicated > 0)
+    process.stdout.write(`skipped ${many(slotsUnreplicated, 'slot')} with a single replica\n`);
+  if (compared > 0)
+    process.stdout.write(`checked ${many(compared, 'slot')}, ${amountOf(result)}: ${verdict}\n`);
+  if (kinds.size > 0) process.exitCode = hasMismatch ? EXIT_MISMATCH : EXIT_INCOMPLETE;
+}
+
+function amountOf({ rows, bytes }: VerifyResponse): string {
+  return `${many(rows, 'row')} (${(bytes / MIB).toFixed(1)} MiB)`;
+}

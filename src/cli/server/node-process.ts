@@ -1,0 +1,17 @@
+/**
+ * Runs a node as its configuration says: alone, or with the placement manager that it carries.
+ */
+import type { NodeConfig } from '../../node/config/config.js';
+import { detectAddress } from '../config/node-directory.js';
+
+/** Runs until SIGTERM or SIGINT. Rejects with one line when it can't start. `notes` on the configuration go into the log. */
+export async function runNodeProcess(stored: NodeConfig, given: readonly string[] = []): Promise<void> {
+  const notes = [...given];
+  const config = await detectAddress(stored, notes);
+  if (config.bootstrap && !config.manager)
+    throw new Error('bootstrap: only nodes that carry the manager can found a cluster: set manager to true');
+  const { runNode } = await import('../../node/process.js');
+  if (!config.manager) return runNode(config, notes);
+  const { startCarriedManager } = await import('../../pm/built-in.js');
+  await runNode(config, notes, undefined, (node) => startCarriedManager(config, node));
+}

@@ -1,0 +1,30 @@
+/**
+ * `talus pm`: one placement manager in the foreground; `talus pm move`: cli/admin/pm-move.ts; `talus pm recover`: cli/admin/pm-recover.ts.
+ */
+import type { Command } from 'commander';
+import { pmConfigSchema } from '../../pm/config.js';
+import { addConfigOptions, loadConfig } from '../../runtime/config.js';
+import { registerMove } from '../admin/pm-move.js';
+import { registerRecover } from '../admin/pm-recover.js';
+
+export function registerPm(program: Command): void {
+  const command = program
+    .command('pm')
+    .description('run a placement manager (PM) in the foreground, or move or recover its metadata')
+    .enablePositionalOptions();
+  registerMove(command);
+  registerRecover(command);
+  addConfigOptions(command, pmConfigSchema).action(async (options: { readonly config?: string }) => {
+    const notes: string[] = [];
+    const config = loadConfig(pmConfigSchema, {
+      file: options.config,
+      flags: { ...options },
+      env: process.env,
+      note: (line) => notes.push(line),
+    });
+    const { runPm } = await import('../../pm/process.js');
+    await runPm(config, notes);
+    // A library's timer must not keep a stopped PM running.
+    process.exit(0);
+  });
+}

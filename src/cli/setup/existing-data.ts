@@ -1,0 +1,73 @@
+/**
+ * Looks for data that `talus init` or `talus join` would otherwise ignore. A new, empty node must never start on top of a restored backup or of another
+ * node's files, and `sudo` must not turn a user's cluster into a second one.
+ */
+import { spawnSync } from 'node:child_process';
+import { existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { IDENTITY_FILE } from '../../node/identity/data-directory.js';
+import { shellWord } from '../common/shell-quote.js';
+import { machineFiles } from '../config/node-directory.js';
+
+/** Entries that only the data directory of a node or a PM has. */
+const DATA_ENTRIES = [IDENTITY_FILE, join('engine', 'CURRENT'), 'binlog', join('metadata', 'CURRENT')];
+
+/** Whether the directory holds a cluster of one node with a PM process, as `talus restore` creates it. */
+export function isRestoredCluster(directory: string): boolean {
+  const names = listDataDirectories(directory).filter((name) => name !== '.');
+  const isComplete = existsSync(join(directory, 'node-1', IDENTITY_FILE));
+  return isComplete && names.join() === 'node-1,pm-1';
+}
+
+/** Throws unless a new node may be created in the directory. */
+export function rejectExistingData(directory: string): void {
+  const remedy = 'choose another --data-dir';
+  if (isRestoredCluster(directory))
+    throw new Error(
+      `data-dir ${directory} holds a restored cluster: run \`talus init\` on it and let the other machines join, or ${remedy}`,
+    );
+  if (existsSync(join(directory, 'runs')) && existsSync(join(directory, 'packs')))
+    throw new Error(`data-dir ${directory} holds a backup: restore it with \`talus restore\`, or ${remedy}`);
+  const found = listDataDirectories(directory).map((name) => join(directory, name));
+  if (found.length > 0)
+    throw new Error(
+      `data-dir ${directory} already holds Talus data (${found.join(', ')}), which a new node would ignore: start that cluster the way it was created, repeat an interrupted restore in an empty directory, or ${remedy}`,
+    );
+}
+
+/** Throws for the directory of a single node, in which `talus start` would create an empty cluster beside the node's data. */
+export function rejectNodeDirectory(directory: string): void {
+  // Earlier versions let `talus init` create a node beside a restored cluster, which must stay accessible.
+  const hasOwnCluster = existsSync(join(directory, 'node-1', 'binlog'));
+  const isNode = existsSync(join(directory, IDENTITY_FILE));
+  // Keys without an identity mean that `talus init` was interrupted, possibly while it moved the files of node-1.
+  if (isNode ? hasOwnCluster : !existsSync(machineFiles(directory).own)) return;
+  throw new Error(
+    `data-dir ${directory} belongs to a single node: start it with \`talus init\`, \`talus join\` or \`talus node\` as before, or choose another --data-dir`,
+  );
+}
+
+/** Throws if the user who ran `sudo` has a node in their default data directory, which differs from root's. */
+export function rejectSudoUsersNode(newDirectory: string): void {
+  const { SUDO_UID: uid } = process.env;
+  if (uid === undefined || process.getuid?.() !== 0) return;
+  const home = spawnSync('getent', ['passwd', uid], { encoding: 'utf8' }).stdout?.split(':')[5];
+  if (!home) return;
+  const { folder, own } = machineFiles(join(home, '.local', 'share', 'talus'));
+  if (!existsSync(own)) return;
+  throw new Error(
+    `you already have a node in ${folder}: add --data-dir ${shellWord(folder)} to use it, or --data-dir ${shellWord(newDirectory)} to create a separate node`,
+  );
+}
+
+/** Lists the directory itself (as `.`) and its subdirectories, as far as they hold data. */
+function listDataDirectories(directory: string): readonly string[] {
+  const holdsData = (name: string): boolean =>
+    DATA_ENTRIES.some((entry) => existsSync(join(directory, name, entry)));
+  try {
+    return ['.', ...readdirSync(directory).sort()].filter(holdsData);
+  } catch {
+    // The directory does not exist yet, or the first write will report what is wrong with it.
+    return [];
+  }
+}

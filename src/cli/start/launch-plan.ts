@@ -1,0 +1,167 @@
+/**
+ * The settings of each process that `talus start` is about to run, as that process will read them: from the file that is written for it, with what
+ * the operator added there, and from the environment, which overrides both.
+ *
+ * Conflicts are refused here, before anything is written: a variable that would send the nodes to another cluster, or a port that two of the
+ * processes, or another program, use.
+ */
+import { randomBytes } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type NodeConfig, nodeConfigSchema } from '../../node/config/config.js';
+import { namedPorts } from '../../node/startup-checks.js';
+import { type PmConfig, pmConfigSchema } from '../../pm/config.js';
+import { requireFreePort } from '../../rpc/net/port-check.js';
+import { ownManagerAddress, reachableHost } from '../../rpc/placement/manager-addresses.js';
+import { hostPort, isLoopback } from '../../rpc/security/credentials.js';
+import { loadConfig } from '../../runtime/config.js';
+import { decodeText } from '../../runtime/config-parsing.js';
+import { type PlannedFile, planFile, writePrivately } from '../config/config-file.js';
+
+/** The settings that the launcher decides. */
+export interface LaunchSettings {
+  readonly folder: string;
+  /** Undefined: the nodes carry PM. */
+  readonly pm: Readonly<Record<string, unknown>> | undefined;
+  readonly nodes: readonly (Readonly<Record<string, unknown>> & { readonly name: string })[];
+}
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+export interface LaunchPlan {
+  /** Settings of the first process that runs PM. */
+  readonly pm: PmConfig | NodeConfig;
+  /** Addresses of all such processes, for this machine. */
+  readonly pmAddresses: readonly string[];
+  /** The token's file, and one for each process. */
+  readonly files: readonly PlannedFile[];
+}
+
+/** Rejects with one line that says what to change. Writes nothing. */
+export async function planLaunch(settings: LaunchSettings, given: Environment): Promise<LaunchPlan> {
+  const { folder } = settings;
+  const tokenPath = join(folder, 'cluster-token');
+  const isNew = !existsSync(tokenPath);
+  const token = isNew ? `${randomBytes(24).toString('base64url')}\n` : decodeText(await readFile(tokenPath));
+  // Its file may not be there yet.
+  const hasOwnToken = given.TALUS_CLUSTER_TOKEN !== undefined || given.TALUS_CLUSTER_TOKEN_FILE !== undefined;
+  const env = hasOwnToken ? given : { ...given, TALUS_CLUSTER_TOKEN: token.trim() };
+  const shared = { 'cluster-token-file': tokenPath };
+  const plan = await (settings.pm === undefined ? planCarried : planApart)(settings, shared, env);
+  return isNew ? { ...plan, files: [{ path: tokenPath, text: token }, ...plan.files] } : plan;
+}
+
+/** PM is a process of its own. */
+async function planApart(settings: LaunchSettings, shared: object, env: Environment): Promise<LaunchPlan> {
+  const pmFile = await planFile(join(settings.folder, 'pm-1', 'pm.yaml'), { ...settings.pm, ...shared });
+  const pm = loadConfig(pmConfigSchema, { file: pmFile.path, text: pmFile.text, env });
+  const pmAddresses = [hostPort(reachableHost(pm.host), pm.port)];
+  const { files, nodes } = await planNodes(settings, { pm: pmAddresses, ...shared }, env);
+  checkTogether(pmAddresses, nodes);
+  if (pm.bootstrapNodes > nodes.length)
+    throw new Error(
+      `the cluster would wait for ${pm.bootstrapNodes} nodes, and ${nodes.length} are started: unset TALUS_BOOTSTRAP_NODES`,
+    );
+  const claims = [
+    { host: pm.host, port: pm.port, who: 'pm-1', what: 'the gRPC port' },
+    { host: pm.host, port: pm.httpPort ?? pm.port + 1, who: 'pm-1', what: 'the HTTP port' },
+  ];
+  await checkPorts([...claims, ...nodes.flatMap(claimsOf)], env);
+  return { pm, pmAddresses, files: [pmFile, ...files] };
+}
+
+/** The nodes carry PM, and found the cluster together (node/disk/bootstrap.ts). */
+async function planCarried(settings: LaunchSettings, shared: object, env: Environment): Promise<LaunchPlan> {
+  const carried = { manager: true, bootstrap: true, ...shared };
+  // Each file names the managers of all nodes, whose addresses follow from the other settings.
+  const pmAddresses = (await planNodes(settings, carried, env)).nodes.map(ownManagerAddress);
+  const { files, nodes } = await planNodes(settings, { pm: pmAddresses, ...carried }, env);
+  checkTogether(pmAddresses, nodes);
+  if (!nodes.every(({ bootstrap }) => bootstrap))
+    throw new Error('the nodes would not found a cluster: unset TALUS_BOOTSTRAP');
+  await checkPorts(nodes.flatMap(claimsOf), env);
+  return { pm: nodes[0]!, pmAddresses, files };
+}
+
+async function planNodes(
+  settings: LaunchSettings,
+  shared: object,
+  env: Environment,
+): Promise<{ readonly files: readonly PlannedFile[]; readonly nodes: readonly NodeConfig[] }> {
+  const files = await Promise.all(
+    settings.nodes.map((own) =>
+      planFile(join(settings.folder, own.name, 'node.yaml'), { ...own, ...shared }, ON_ONE_MACHINE),
+    ),
+  );
+  const nodes = files.map(({ path, text }) => loadConfig(nodeConfigSchema, { file: path, text, env }));
+  return { files, nodes };
+}
+
+export async function writePlan({ files }: LaunchPlan): Promise<void> {
+  for (const file of files) await writePrivately(file);
+}
+
+/**
+ * For nodes that share a machine's cores. They keep each other waiting, so silence proves less. And a follower that isn't needed for the majority
+ * takes less from the others when it gets many entries at a time.
+ */
+const ON_ONE_MACHINE = { 'election-timeout-ms': 2000, 'peer-silence-ms': 3000, 'spare-send-ms': 10 };
+
+function checkTogether(pmAddresses: readonly string[], nodes: readonly NodeConfig[]): void {
+  const isForeign = (address: string): boolean => !pmAddresses.some((own) => isSame(address, own));
+  const foreign = nodes.flatMap((node) => node.pm).find(isForeign);
+  if (foreign !== undefined)
+    throw new Error(
+      `the nodes would join the cluster of the placement manager at ${foreign}, and \`talus start\` runs one of its own at ` +
+        `${pmAddresses[0]}: unset TALUS_PM, or run \`talus node\` to add a node to a cluster`,
+    );
+  if (new Set(nodes.map(({ name }) => name)).size < nodes.length)
+    throw new Error(`all nodes would be called ${nodes[0]!.name}: unset TALUS_NAME`);
+}
+
+/** Whether two addresses are the same: loopback has several names. */
+function isSame(address: string, other: string): boolean {
+  const [at, otherAt] = [address, other].map((each) => each.lastIndexOf(':')) as [number, number];
+  if (address.slice(at) !== other.slice(otherAt)) return false;
+  const [host, otherHost] = [address.slice(0, at), other.slice(0, otherAt)];
+  return host === otherHost || (isLoopback(host) && isLoopback(otherHost));
+}
+
+const SHARED_PORTS = [
+  'TALUS_CLUSTER_PORT',
+  'TALUS_PEER_PORT',
+  'TALUS_HTTP_PORT',
+  'TALUS_MANAGER_PORT',
+  'TALUS_MANAGER_HTTP_PORT',
+] as const;
+
+/** A port that a process will listen on. */
+interface Claim {
+  readonly host: string;
+  readonly port: number;
+  readonly who: string;
+  readonly what: string;
+}
+
+function claimsOf(node: NodeConfig): readonly Claim[] {
+  const { host, name: who } = node;
+  return Object.entries(namedPorts(node)).map(([what, port]) => ({ host, port, who, what }));
+}
+
+/** Refuses ports that two of the processes, or another program, use: the failure would be hard to understand later. */
+async function checkPorts(claims: readonly Claim[], env: Environment): Promise<void> {
+  const used = new Map<number, string>();
+  const variables = SHARED_PORTS.filter((name) => env[name] !== undefined);
+  const remedy =
+    variables.length === 0 ? 'choose another --port or --pm-port' : `unset ${variables.join(' and ')}`;
+  for (const { port, who, what } of claims) {
+    const other = used.get(port);
+    if (other !== undefined)
+      throw new Error(`port ${port} is both ${other} and ${what} of ${who}: ${remedy}`);
+    if (port > 65535)
+      throw new Error(`port ${port} (${what} of ${who}) is beyond 65535: choose a lower --port`);
+    used.set(port, `${what} of ${who}`);
+  }
+  for (const { host, port, who, what } of claims) await requireFreePort(`${who}: ${what}`, host, port);
+}

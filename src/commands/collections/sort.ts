@@ -1,0 +1,285 @@
+/**
+ * SORT and SORT_RO: a list, set or sorted set in another order, by its elements or by what other keys hold for them.
+ *
+ * A pattern names those keys: `weight_*` with the element for the star, `user_*->age` for a field of a hash. They are read from the slot
+ * of the sorted key, so over several slots a pattern needs a hash tag before its star. Elements that compare alike keep the order of
+ * their bytes; text is compared by bytes, as under the C locale.
+ */
+import { array, bulk, integer, NULL, type Reply } from '../../resp/reply.js';
+import type { Direction, View } from '../../slot/model/txn.js';
+import { indexArgument, isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { syntaxError, WRONG_TYPE } from '../core/errors.js';
+import { type KeyPlace, KeySpecs, keyAt, unknownKeys } from '../core/key-specs.js';
+import { scoreArgument, scoredOf } from '../sorted-sets/score.js';
+import { wholeString } from '../strings/value.js';
+import { type RankRange, within } from './collection.js';
+import { storeList } from './store-result.js';
+
+const STAR = 42;
+const NOT_A_SCORE = "ERR One or more scores can't be converted into double";
+
+interface Options {
+  readonly descending: boolean;
+  readonly alpha: boolean;
+  readonly limit: { readonly start: number; readonly count: number };
+  readonly by: Buffer | undefined;
+  readonly get: readonly Buffer[];
+  readonly store: Buffer | undefined;
+}
+
+function optionsOf(args: Args, mayStore: boolean): Options {
+  let options: Options = {
+    descending: false,
+    alpha: false,
+    limit: { start: 0, count: -1 },
+    by: undefined,
+    get: [],
+    store: undefined,
+  };
+  for (let at = 2; at < args.length; at++) {
+    const word = args[at]!;
+    const next = args[at + 1];
+    if (isWord(word, 'asc')) options = { ...options, descending: false };
+    else if (isWord(word, 'desc')) options = { ...options, descending: true };
+    else if (isWord(word, 'alpha')) options = { ...options, alpha: true };
+    else if (next === undefined) throw syntaxError();
+    else if (isWord(word, 'limit') && at + 2 < args.length) {
+      options = { ...options, limit: { start: indexArgument(next), count: indexArgument(args[at + 2]!) } };
+      at += 2;
+    } else {
+      options = withPattern(word, next, options, mayStore);
+      at++;
+    }
+  }
+  return options;
+}
+
+function withPattern(word: Buffer, next: Buffer, options: Options, mayStore: boolean): Options {
+  if (isWord(word, 'by')) return { ...options, by: next };
+  if (isWord(word, 'get')) return { ...options, get: [...options.get, next] };
+  if (mayStore && isWord(word, 'store')) return { ...options, store: next };
+  throw syntaxError();
+}
+
+/** A key, or a field of one, for each element. */
+class Pattern {
+  private readonly before: Buffer;
+  private readonly after: Buffer;
+  private readonly field: Buffer | undefined;
+
+  constructor(text: Buffer) {
+    const star = text.indexOf(STAR);
+    const arrow = text.indexOf('->', star + 1);
+    const hasField = arrow >= 0 && arrow + 2 < text.length;
+    this.before = text.subarray(0, star);
+    this.after = text.subarray(star + 1, hasField ? arrow : text.length);
+    this.field = hasField ? text.subarray(arrow + 2) : undefined;
+  }
+
+  /** What all the elements' keys hold, loaded together. */
+  valuesFor(view: View, elements: readonly Buffer[]): (Buffer | undefined)[] {
+    const keys = elements.map((element) => Buffer.concat([this.before, element, this.after]));
+    view.prefetch(keys);
+    if (this.field === undefined) view.prefetchTexts(keys);
+    return keys.map((key) => this.valueAt(view, key));
+  }
+
+  private valueAt(view: View, key: Buffer): Buffer | undefined {
+    const record = view.get(key);
+    if (this.field !== undefined)
+      return record?.kind === 'hash' ? view.fields(key).get(this.field) : undefined;
+    return record?.kind === 'string' ? wholeString(view, key, record) : undefined;
+  }
+}
+
+/** `#` is the element itself; a pattern without a star names nothing. */
+function valuesBy(view: View, pattern: Buffer, elements: readonly Buffer[]): readonly (Buffer | undefined)[] {
+  if (pattern.length === 1 && pattern[0] === 35) return elements;
+  if (!pattern.includes(STAR)) return elements.map(() => undefined);
+  return new Pattern(pattern).valuesFor(view, elements);
+}
+
+interface Source {
+  readonly kind: 'list' | 'set' | 'zset';
+  readonly count: number;
+  /** Elements by rank in the value's own order; a set has no order to reverse. */
+  elements(range: RankRange, direction: Direction): Buffer[];
+}
+
+const NOTHING: Source = { kind: 'list', count: 0, elements: () => [] };
+
+function sourceAt(view: View, key: Buffer): Source {
+  const record = view.get(key);
+  switch (record?.kind) {
+    case undefined:
+      return NOTHING;
+    case 'list': {
+      const items = view.items(key);
+      const elements: Source['elements'] = (range, direction) => [...within(items, range, direction)];
+      return { kind: 'list', count: items.count, elements };
+    }
+    case 'set': {
+      const members = view.fields(key);
+      const elements: Source['elements'] = ({ from, to }) =>
+        [...members.all()].slice(from, to).map((pair) => pair.key);
+      return { kind: 'set', count: members.count, elements };
+    }
+    case 'zset': {
+      const { scores } = view.sorted(key);
+      const elements: Source['elements'] = (range, direction) =>
+        [...within(scores, range, direction)].map((pair) => scoredOf(pair.key).member);
+      return { kind: 'zset', count: scores.count, elements };
+    }
+    default:
+      throw new CommandError(WRONG_TYPE);
+  }
+}
+
+function sorted(view: View, args: Args, options: Options): Buffer[] {
+  const source = sourceAt(view, args[1]!);
+  const { from, to } = limited(source.count, options);
+  const isConstant = options.by !== undefined && !options.by.includes(STAR);
+  // The order of a set means nothing, and what is stored must not depend on it.
+  const isForced = isConstant && source.kind === 'set' && options.store !== undefined;
+  if (!isConstant || isForced) return inOrder(view, source, options, isForced).slice(from, to);
+  // Only what is wanted is read.
+  if (!options.descending || source.kind === 'set') return source.elements({ from, to }, 'up');
+  return source.elements({ from: source.count - to, to: source.count - from }, 'down');
+}
+
+function limited(count: number, { limit }: Options): RankRange {
+  const from = Math.min(count, Math.max(0, limit.start));
+  return { from, to: limit.count < 0 ? count : Math.min(count, from + limit.count) };
+}
+
+function inOrder(view: View, source: Source, options: Options, isForced: boolean): Buffer[] {
+  const elements = source.elements({ from: 0, to: source.count }, 'up');
+  const by = isForced ? undefined : options.by;
+  const weights = by === undefined ? elements : valuesBy(view, by, elements);
+  const compare = options.alpha || isForced ? compareText : compareScores(weights);
+  const order = elements.map((_, at) => at);
+  const turn = options.descending ? -1 : 1;
+  order.sort((one, other) => {
+    const difference = compare(weights[one], weights[other], one, other);
+    if (difference !== 0) return turn * difference;
+    return options.alpha && by !== undefined ? 0 : turn * Buffer.compare(elements[one]!, elements[other]!);
+  });
+  return order.map((at) => elements[at]!);
+}
+
+type Compare = (one: Buffer | undefined, other: Buffer | undefined, at: number, otherAt: number) => number;
+
+/** What is missing comes first. */
+const compareText: Compare = (one, other) => {
+  if (one !== undefined && other !== undefined) return Buffer.compare(one, other);
+  return Number(one !== undefined) - Number(other !== undefined);
+};
+
+function compareScores(weights: readonly (Buffer | undefined)[]): Compare {
+  const scores = weights.map((weight) => (weight === undefined ? 0 : scoreOf(weight)));
+  return (_one, _other, at, otherAt) => {
+    const [score, otherScore] = [scores[at]!, scores[otherAt]!];
+    return score === otherScore ? 0 : score < otherScore ? -1 : 1;
+  };
+}
+
+/** As C reads a number: up to the first zero byte, without the blanks before it; nothing is 0, nothing but blanks is no number. */
+function scoreOf(weight: Buffer): number {
+  const end = weight.indexOf(0);
+  const text = weight.toString('latin1', 0, end < 0 ? weight.length : end);
+  return text === '' ? 0 : scoreArgument(Buffer.from(text.replace(BLANKS, ''), 'latin1'), NOT_A_SCORE);
+}
+
+/** White space as C defines it, not JavaScript. */
+const BLANKS = /^[\t-\r ]+/;
+
+/** Rows of what GET asks for, one after the other; the elements where it asks for nothing. */
+function results(view: View, elements: readonly Buffer[], get: readonly Buffer[]): (Buffer | undefined)[] {
+  if (get.length === 0) return [...elements];
+  const columns = get.map((pattern) => valuesBy(view, pattern, elements));
+  return elements.flatMap((_, at) => columns.map((column) => column[at]));
+}
+
+function shown(values: readonly (Buffer | undefined)[]): Reply {
+  return array(values.map((value) => (value === undefined ? NULL : bulk(value))));
+}
+
+/** The patterns, where each has a hash tag that no element can change. */
+function reach(args: Args): readonly Buffer[] | undefined {
+  const { by, get } = optionsOf(args, true);
+  const patterns = [...(by === undefined ? [] : [by]), ...get].filter((pattern) => pattern.includes(STAR));
+  return patterns.every(hasFixedTag) ? patterns : undefined;
+}
+
+function hasFixedTag(pattern: Buffer): boolean {
+  const open = pattern.indexOf('{');
+  const close = pattern.indexOf('}', open + 1);
+  return open >= 0 && close > open + 1 && close < pattern.indexOf(STAR);
+}
+
+const SOURCE = keyAt(1, 'RO', 'access');
+const TARGET = unknownKeys('OW', 'update');
+
+/** The places of the keys. The last of several STOREs counts. */
+function placesOf(args: Args): readonly KeyPlace[] {
+  const source = { at: 1, flags: SOURCE.flags };
+  let target: KeyPlace | undefined;
+  for (let at = 2; at < args.length; at++) {
+    const word = args[at]!;
+    if (isWord(word, 'limit')) at += 2;
+    else if (isWord(word, 'get') || isWord(word, 'by')) at++;
+    else if (isWord(word, 'store') && at + 1 < args.length) target = { at: at + 1, flags: TARGET.flags };
+  }
+  return target === undefined ? [source] : [source, target];
+}
+
+const SHARED = {
+  group: 'generic',
+  complexity: 'O(N+M*log(M)) where N is the number of elements in the collection and M the number returned.',
+  arity: -2,
+  reach,
+} as const;
+const CATEGORIES = ['set', 'sortedset', 'list', 'dangerous'];
+
+const sort = {
+  name: 'sort',
+  summary: 'Sorts the elements in a list, a set, or a sorted set, optionally storing the result.',
+  since: '1.0.0',
+  level: 2,
+  ...SHARED,
+  ...traits(CATEGORIES, ['write', 'denyoom']),
+  keys: new KeySpecs([SOURCE, unknownKeys('RO', 'access'), TARGET], placesOf),
+  validate: (args: Args) => void optionsOf(args, true),
+  mayOnlyRead: (args: Args) => optionsOf(args, true).store === undefined,
+  write(txn, args) {
+    const options = optionsOf(args, true);
+    const values = results(txn, sorted(txn, args, options), options.get);
+    if (options.store === undefined) return shown(values);
+    return integer(
+      storeList(
+        txn,
+        options.store,
+        values.map((value) => value ?? Buffer.alloc(0)),
+      ),
+    );
+  },
+} as const satisfies WriteRow;
+
+const sortRo = {
+  name: 'sort_ro',
+  summary: 'Returns the sorted elements of a list, a set, or a sorted set.',
+  since: '7.0.0',
+  level: 2,
+  ...SHARED,
+  ...traits(CATEGORIES, ['readonly']),
+  keys: new KeySpecs([SOURCE, unknownKeys('RO', 'access')], () => [{ at: 1, flags: SOURCE.flags }]),
+  validate: (args: Args) => void optionsOf(args, false),
+  read(view, args) {
+    const options = optionsOf(args, false);
+    return shown(results(view, sorted(view, args, options), options.get));
+  },
+} as const satisfies ReadRow;
+
+export const sortRows = [sort, sortRo] as const;

@@ -1,0 +1,27 @@
+/**
+ * What the STORE forms share: a result takes the place of whatever was at the key; an empty one leaves nothing there.
+ *
+ * A result is whole before it is stored: the key may be one of those that it was made of.
+ */
+import { sortKeyOf } from '../../slot/model/key-encoding.js';
+import type { Txn } from '../../slot/model/txn.js';
+import type { Scored } from '../sorted-sets/score.js';
+
+const EMPTY = Buffer.alloc(0);
+
+export function storeSet(txn: Txn, key: Buffer, members: readonly Buffer[]): number {
+  txn.delete(key);
+  return txn.editFields(key, 'set').putAll(members.map((member) => ({ key: member, value: EMPTY })));
+}
+
+export function storeSorted(txn: Txn, key: Buffer, scored: readonly Scored[]): number {
+  txn.delete(key);
+  const pairs = scored.map(({ member, score }) => ({ key: member, value: sortKeyOf(score) }));
+  return txn.editSorted(key).putAll(pairs);
+}
+
+export function storeList(txn: Txn, key: Buffer, items: readonly Buffer[]): number {
+  txn.delete(key);
+  if (items.length > 0) txn.editItems(key).insert(0, items);
+  return items.length;
+}

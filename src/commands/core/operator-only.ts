@@ -1,0 +1,17 @@
+/**
+ * Commands that concern all clients of a node: whoever may be the default user runs them. The owner of a single table, who has shown that
+ * table's password and no other, is told nothing of others, and stops nobody.
+ */
+
+import type { Session } from '../server/session.js';
+import { type Args, CommandError, type LocalRow } from './command-spec.js';
+
+const NOT_AN_OPERATOR =
+  'NOPERM this command concerns all clients of the node, and needs the password of the default user';
+
+export function forOperators(local: LocalRow['local']): LocalRow['local'] {
+  return (session: Session, args: Args) => {
+    if (!session.current.isOperator) throw new CommandError(NOT_AN_OPERATOR);
+    return local(session, args);
+  };
+}

@@ -1,0 +1,99 @@
+/**
+ * Documents in the serialization of Redis' module, by the version of its encoding:
+ *
+ *   0   nodes: a type, and what belongs to it; containers have a count, and their elements follow
+ *   2   the text; then a number, and where it isn't 0 two strings that mean nothing here
+ *   3   the text: this is written, because every version since reads it
+ *   4   CBOR (cbor.ts)
+ */
+
+import { MalformedValue } from '../../rdb/input.js';
+import { type ElementReader, stringElement } from '../../rdb/module-element-reader.js';
+import { CommandError } from '../core/command-spec.js';
+import type { ModuleType } from '../core/module-type.js';
+import { decodeCbor } from './cbor.js';
+import { openDocument, putDocument } from './document.js';
+import { DEPTH_MAX, parseArgument } from './parse.js';
+import { jsonText } from './stringify.js';
+import { type Json, PlainArray, PlainObject } from './values.js';
+
+const NODES = 0;
+const TEXT_WITH_MORE = 2;
+const TEXT = 3;
+const CBOR = 4;
+
+const NODE = { null: 1, string: 2, double: 4, integer: 8, boolean: 16, object: 32, array: 64, member: 128 };
+
+export const jsonType: ModuleType = {
+  version: TEXT,
+  *elementsOf(view, key) {
+    const document = openDocument(view, key);
+    document.load([document.root]);
+    yield stringElement(Buffer.from(jsonText(document.root)));
+  },
+  restore(txn, key, elements, version) {
+    const read = readDocument(elements, version);
+    elements.end();
+    putDocument(txn, key, read);
+  },
+  bytesOf: (view, key) => openDocument(view, key).bytes,
+};
+
+function readDocument(elements: ElementReader, version: number): Json {
+  switch (version) {
+    case NODES:
+      return readNode(elements, 0);
+    case TEXT_WITH_MORE: {
+      const text = elements.bytes();
+      if (elements.integer() !== 0n) for (let more = 0; more < 2; more++) elements.bytes();
+      return parsed(text);
+    }
+    case TEXT:
+      return parsed(elements.bytes());
+    case CBOR:
+      return decodeCbor(elements.bytes());
+    default:
+      throw new MalformedValue(`a document of the unknown encoding ${version}`);
+  }
+}
+
+function parsed(text: Buffer): Json {
+  try {
+    return parseArgument(text);
+  } catch (thrown) {
+    throw thrown instanceof CommandError ? new MalformedValue(thrown.message) : thrown;
+  }
+}
+
+function readNode(elements: ElementReader, depth: number): Json {
+  if (depth > DEPTH_MAX) throw new MalformedValue('a document that is too deep');
+  const kind = elements.count();
+  switch (kind) {
+    case NODE.null:
+      return null;
+    case NODE.string:
+      return elements.bytes().toString();
+    case NODE.double:
+      return elements.double();
+    case NODE.integer:
+      return BigInt.asIntN(64, elements.integer());
+    case NODE.boolean:
+      return elements.bytes().toString() === '1';
+    case NODE.array: {
+      const items: Json[] = [];
+      for (let left = elements.count(); left > 0; left--) items.push(readNode(elements, depth + 1));
+      return new PlainArray(items);
+    }
+    case NODE.object: {
+      const map = new Map<string, Json>();
+      for (let left = elements.count(); left > 0; left--) {
+        if (elements.count() !== NODE.member) throw new MalformedValue('a member without a name');
+        const name = elements.bytes().toString();
+        map.set(name, readNode(elements, depth + 1));
+      }
+      return new PlainObject(map);
+    }
+    default:
+      throw new MalformedValue(`a node of the unknown type ${kind}`);
+  }
+}

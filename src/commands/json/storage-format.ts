@@ -1,0 +1,109 @@
+/**
+ * How a document stands in its key's head and rows (docs/key-layout.md). Stored, so never changed, only added to.
+ *
+ *   head     varint next id | varint bytes of all rows | slot of the document itself
+ *   slot     a value: its JSON text, or u8 kind (1 object, 2 array) | u48 id: it is large, and has rows of its own under this id
+ *   element  u48 id | u8 1 | u48 label  ->  of an array slot; of an object varint length and bytes of the name, slot
+ *   name     u48 id | u8 0 | name       ->  u48 label
+ *
+ * Labels give the order of the elements. JSON text never begins with a byte below 3.
+ */
+import { ByteReader, ByteWriter } from '../../util/bytes.js';
+
+const ID_BYTES = 6;
+const LABEL_BYTES = 6;
+const [NAMES, ELEMENTS, END] = [0, 1, 2];
+const KINDS = [undefined, 'object', 'array'] as const;
+
+export interface Reference {
+  readonly kind: 'object' | 'array';
+  readonly id: number;
+}
+
+export interface Head {
+  readonly nextId: number;
+  readonly bytes: number;
+  readonly slot: Buffer;
+}
+
+export function encodeDocumentHead({ nextId, bytes, slot }: Head): Buffer {
+  return new ByteWriter(slot.length + 16).varint(nextId).varint(bytes).raw(slot).finish();
+}
+
+export function decodeDocumentHead(head: Buffer): Head {
+  const input = new ByteReader(head);
+  return { nextId: input.varint(), bytes: input.varint(), slot: input.raw(input.remaining) };
+}
+
+/** undefined: the slot holds the value's text. */
+export function referenceIn(slot: Buffer): Reference | undefined {
+  const kind = KINDS[slot[0]!];
+  return kind && { kind, id: slot.readUIntBE(1, ID_BYTES) };
+}
+
+export function referenceSlot({ kind, id }: Reference): Buffer {
+  const slot = Buffer.allocUnsafe(1 + ID_BYTES);
+  slot[0] = KINDS.indexOf(kind);
+  slot.writeUIntBE(id, 1, ID_BYTES);
+  return slot;
+}
+
+export function elementKey(id: number, label: number): Buffer {
+  const key = Buffer.allocUnsafe(ID_BYTES + 1 + LABEL_BYTES);
+  writePrefix(key, id, ELEMENTS);
+  key.writeUIntBE(label, ID_BYTES + 1, LABEL_BYTES);
+  return key;
+}
+
+/** Id of the container that the row belongs to. */
+export function idOf(key: Buffer): number {
+  return key.readUIntBE(0, ID_BYTES);
+}
+
+export function labelOf(elementKeyOrName: Buffer): number {
+  return elementKeyOrName.readUIntBE(elementKeyOrName.length - LABEL_BYTES, LABEL_BYTES);
+}
+
+export function labelBytes(label: number): Buffer {
+  const bytes = Buffer.allocUnsafe(LABEL_BYTES);
+  bytes.writeUIntBE(label, 0, LABEL_BYTES);
+  return bytes;
+}
+
+export function nameKey(id: number, name: string): Buffer {
+  const key = Buffer.allocUnsafe(ID_BYTES + 1 + Buffer.byteLength(name));
+  writePrefix(key, id, NAMES);
+  key.write(name, ID_BYTES + 1);
+  return key;
+}
+
+/** Elements lie from the first key on, and before the second. */
+export function elementBounds(id: number): readonly [from: Buffer, to: Buffer] {
+  return [prefix(id, ELEMENTS), prefix(id, END)];
+}
+
+function prefix(id: number, part: number): Buffer {
+  const key = Buffer.allocUnsafe(ID_BYTES + 1);
+  writePrefix(key, id, part);
+  return key;
+}
+
+function writePrefix(key: Buffer, id: number, part: number): void {
+  key.writeUIntBE(id, 0, ID_BYTES);
+  key[ID_BYTES] = part;
+}
+
+export interface Member {
+  readonly name: string;
+  readonly slot: Buffer;
+}
+
+export function encodeMember(name: string, slot: Buffer): Buffer {
+  return new ByteWriter(slot.length + name.length + 8).text(name).raw(slot).finish();
+}
+
+export function decodeMember(value: Buffer): Member {
+  const input = new ByteReader(value);
+  const name = input.bytes().toString();
+  return { name, slot: input.raw(input.remaining) };
+}

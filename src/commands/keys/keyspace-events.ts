@@ -1,0 +1,101 @@
+/**
+ * Keyspace notifications: the events that a command causes, each with a class (one letter) and a name as in Redis.
+ *
+ * Events are derived from the state of each key before and after the command. By default a changed key gets one event with the command's
+ * name, so a new command needs no code here. keyspace-event-rules.ts describes the commands that differ.
+ *
+ * Only the leader derives events, so nothing here may change the transaction. There are no events for key misses.
+ */
+
+import type { Reply } from '../../resp/reply.js';
+import { ANY_KEY, type KeyChange, type KeyFacts, type KeyRecord, type Txn } from '../../slot/model/txn.js';
+import { isDue } from '../../slot/state/keyspace.js';
+import { packed } from '../../util/bytes.js';
+import type { CommandRow } from '../core/command-spec.js';
+import type { Args } from '../core/key-specs.js';
+import { ruleFor, type Step } from './keyspace-event-rules.js';
+
+const CLASSES: Readonly<Partial<Record<KeyRecord['kind'], string>>> = {
+  string: '$',
+  list: 'l',
+  set: 's',
+  hash: 'h',
+  zset: 'z',
+  stream: 't',
+};
+/** The class of events on values of modules. */
+const MODULE_CLASS = 'd';
+/** Events whose class does not depend on the type of the value. */
+const FIXED_CLASSES: Readonly<Record<string, string>> = {
+  new: 'n',
+  expired: 'x',
+  del: 'g',
+  expire: 'g',
+  persist: 'g',
+  restore: 'g',
+  rename_from: 'g',
+  rename_to: 'g',
+  copy_to: 'g',
+  move_from: 'g',
+  // HSETEX may create and delete a hash at once, which leaves no value to take the class from.
+  hset: 'h',
+  hdel: 'h',
+  // No subscriber receives this class. It invalidates the caches of tracking clients after a change that has no event.
+  changed: '-',
+};
+
+/**
+ * Starts to record what a command changes. Call the returned function with the command's reply to publish its events. Returns undefined
+ * if no client listens.
+ */
+export function followEvents(
+  { name }: CommandRow,
+  txn: Txn,
+  args: Args,
+  nowMs: number,
+): ((reply: Reply) => void) | undefined {
+  const listChanges = txn.followChanges();
+  if (listChanges === undefined) return undefined;
+  const rule = ruleFor(name);
+  const measure = rule.measure?.(txn, args);
+  return (reply) => {
+    const changes = listChanges().map((change) => withoutExpired(txn, change, nowMs));
+    const byKey = new Map(changes.map((change) => [packed(change.key), change]));
+    const unreported = new Map(byKey);
+    const steps: readonly Step[] =
+      rule.steps?.(args) ?? changes.map(({ key }) => ({ key, events: rule.events }));
+    for (const { key, events, evenUnchanged } of steps) {
+      const isChanged = byKey.has(packed(key));
+      if (!isChanged && evenUnchanged !== true) continue;
+      const { before, after } = byKey.get(packed(key)) ?? unchanged(txn, key);
+      const names = events({ view: txn, args, reply, nowMs, before, after, isChanged, measure });
+      publish(txn, key, after ?? before, names);
+      if (names.length > 0) unreported.delete(packed(key));
+      // A key that the command names twice is created or deleted only once.
+      if (names.includes('new') || names.includes('del'))
+        byKey.set(packed(key), { key, before: after, after });
+    }
+    for (const { key, before, after } of unreported.values())
+      if ((before ?? after) !== undefined) publish(txn, key, after, ['changed']);
+    if (name === 'flushdb' || name === 'flushall') txn.publish(ANY_KEY);
+  };
+}
+
+function unchanged(txn: Txn, key: Buffer): KeyChange {
+  const record = txn.get(key);
+  const facts = record && { kind: record.kind, expireAtMs: record.expireAtMs };
+  return { key, before: facts, after: facts };
+}
+
+/** If the key had expired but was still stored, publishes its expiry and returns the change as one to an absent key. */
+function withoutExpired(txn: Txn, change: KeyChange, nowMs: number): KeyChange {
+  const { key, before } = change;
+  if (before === undefined || !isDue(before.expireAtMs, nowMs)) return change;
+  publish(txn, key, before, before.expiresWithFields ? ['hexpired', 'del'] : ['expired']);
+  return { ...change, before: undefined };
+}
+
+function publish(txn: Txn, key: Buffer, value: KeyFacts | undefined, events: readonly string[]): void {
+  const typeClass = (value && CLASSES[value.kind]) ?? MODULE_CLASS;
+  for (const event of events) txn.publish({ eventClass: FIXED_CLASSES[event] ?? typeClass, event, key });
+}

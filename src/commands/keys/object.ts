@@ -1,0 +1,260 @@
+/**
+ * OBJECT and MEMORY: what Redis says of a value as it keeps it.
+ *
+ * Tools read these to judge a data set, so the words are Redis': the encoding that its default settings would choose for such a value, and
+ * an estimate of bytes from a few elements. How this project keeps values is told in docs/key-layout.md. Nothing is evicted, so neither idle
+ * times nor frequencies are counted.
+ */
+import { bulk, error, integer, NULL, type Reply } from '../../resp/reply.js';
+import type { Pair, ReadContext, StringRecord, View } from '../../slot/model/txn.js';
+import { integerArgument, isWord, parseInteger } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type LocalRow, type ReadRow } from '../core/command-spec.js';
+import { SYNTAX_ERROR, syntaxError } from '../core/errors.js';
+import { followsRedis74 } from '../core/feature-levels.js';
+import { keyAt, keys } from '../core/key-specs.js';
+import { moduleTypes } from '../core/module-types.js';
+import { helpReply } from '../core/text-replies.js';
+import { nodeMemoryRows } from '../server/memory-node.js';
+
+/** Redis' default settings. */
+const EMBEDDED_BYTES_MAX = 44;
+const LISTPACK_VALUE_BYTES_MAX = 64;
+const LISTPACK_LIST_BYTES_MAX = 8192;
+const ENTRIES_MAX = { hash: 512, set: 128, zset: 128 } as const;
+const INTSET_ENTRIES_MAX = 512;
+
+const KEY = keys(keyAt(2, 'RO'));
+
+function encodingOf(view: View, key: Buffer, ctx: ReadContext): string | undefined {
+  const record = view.get(key);
+  switch (record?.kind) {
+    case undefined:
+      return undefined;
+    case 'string':
+      return encodingOfString(record);
+    case 'list':
+      return isCompactList(view, key) ? 'listpack' : 'quicklist';
+    case 'set': {
+      const members = view.fields(key);
+      if (members.count <= INTSET_ENTRIES_MAX && every(members.all(), isInteger)) return 'intset';
+      return isCompact(members, ENTRIES_MAX.set) ? 'listpack' : 'hashtable';
+    }
+    case 'hash': {
+      const fields = view.fields(key);
+      if (!isCompact(fields, ENTRIES_MAX.hash)) return 'hashtable';
+      return followsRedis74(ctx) && fields.nextDeathMs !== undefined ? 'listpackex' : 'listpack';
+    }
+    case 'zset':
+      return isCompact(view.sorted(key).members, ENTRIES_MAX.zset) ? 'listpack' : 'skiplist';
+    case 'stream':
+      return 'stream';
+    default:
+      return 'raw';
+  }
+}
+
+function encodingOfString({ value }: StringRecord): string {
+  if (!Buffer.isBuffer(value)) return 'raw';
+  if (parseInteger(value) !== undefined) return 'int';
+  return value.length <= EMBEDDED_BYTES_MAX ? 'embstr' : 'raw';
+}
+
+interface Counted {
+  readonly count: number;
+  all(): Iterable<Pair>;
+}
+
+/** Stops at the first that is too long: no more is read than the answer needs. */
+function isCompact(elements: Counted, entriesMax: number): boolean {
+  const fits = ({ key, value }: Pair): boolean =>
+    key.length <= LISTPACK_VALUE_BYTES_MAX && value.length <= LISTPACK_VALUE_BYTES_MAX;
+  return elements.count <= entriesMax && every(elements.all(), fits);
+}
+
+function isCompactList(view: View, key: Buffer): boolean {
+  let bytes = 0;
+  for (const item of view.items(key).from(0, 'up')) {
+    bytes += item.length + LIST_ENTRY_BYTES;
+    if (bytes > LISTPACK_LIST_BYTES_MAX) return false;
+  }
+  return true;
+}
+
+/** What an item of a listpack takes beside its bytes. */
+const LIST_ENTRY_BYTES = 2;
+
+const isInteger = ({ key }: Pair): boolean => parseInteger(key) !== undefined;
+
+function every(pairs: Iterable<Pair>, holds: (pair: Pair) => boolean): boolean {
+  for (const pair of pairs) if (!holds(pair)) return false;
+  return true;
+}
+
+function objectRow(
+  name: string,
+  summary: string,
+  read: (view: View, key: Buffer, ctx: ReadContext) => Reply,
+): ReadRow {
+  return {
+    name: `object|${name}`,
+    summary,
+    since: name === 'freq' ? '4.0.0' : '2.2.3',
+    level: 2,
+    group: 'generic',
+    complexity: 'O(1)',
+    arity: 3,
+    ...traits('keyspace', ['readonly']),
+    keys: KEY,
+    read: (view, args, ctx) => (view.get(args[2]!) === undefined ? NULL : read(view, args[2]!, ctx)),
+  };
+}
+
+const NO_FREQUENCY = error(
+  'ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.',
+);
+
+const objectHelp = {
+  name: 'object|help',
+  summary: 'Returns helpful text about the different subcommands.',
+  since: '6.2.0',
+  group: 'generic',
+  complexity: 'O(1)',
+  arity: 2,
+  ...traits('keyspace', ['loading', 'stale']),
+  local: () =>
+    helpReply('object', [
+      'ENCODING <key>',
+      '    Return the encoding that Redis would choose for the value of <key>.',
+      'FREQ <key>',
+      '    Refused: access frequencies are not tracked.',
+      'IDLETIME <key>',
+      '    Return 0: idle times are not tracked.',
+      'REFCOUNT <key>',
+      '    Return 1: values are not shared.',
+    ]),
+} as const satisfies LocalRow;
+
+const object = {
+  name: 'object',
+  summary: 'A container for object introspection commands.',
+  since: '2.2.3',
+  group: 'generic',
+  complexity: 'Depends on subcommand.',
+  arity: -2,
+  ...traits([], []),
+  subcommands: [
+    objectRow('encoding', 'Returns the encoding that Redis would choose for a value.', (view, key, ctx) =>
+      bulk(encodingOf(view, key, ctx)!),
+    ),
+    objectRow('freq', 'Refused: access frequencies are not tracked.', () => NO_FREQUENCY),
+    objectHelp,
+    objectRow('idletime', 'Returns 0: idle times are not tracked.', () => integer(0)),
+    objectRow('refcount', 'Returns 1: values are not shared.', () => integer(1)),
+  ],
+  local: () => error(SYNTAX_ERROR),
+} as const satisfies LocalRow;
+
+/** What a key, and an element, take beside their bytes; about what Redis needs on a 64-bit machine. */
+const KEY_OVERHEAD_BYTES = 56;
+const ELEMENT_OVERHEAD_BYTES = 16;
+const SAMPLES = 5;
+
+const usage = {
+  name: 'memory|usage',
+  summary: 'Estimates the memory usage of a key.',
+  since: '4.0.0',
+  level: 2,
+  group: 'server',
+  complexity: 'O(N) where N is the number of samples.',
+  arity: -3,
+  ...traits([], ['readonly']),
+  keys: KEY,
+  validate: (args: Args) => void samplesOf(args),
+  read(view, args) {
+    const bytes = bytesOf(view, args[2]!, samplesOf(args));
+    return bytes === undefined ? NULL : integer(KEY_OVERHEAD_BYTES + args[2]!.length + bytes);
+  },
+} as const satisfies ReadRow;
+
+/** 0 stands for all. */
+function samplesOf(args: Args): number {
+  let samples = SAMPLES;
+  for (let at = 3; at < args.length; at += 2) {
+    if (!isWord(args[at]!, 'samples') || at + 1 === args.length) throw syntaxError();
+    samples = Number(integerArgument(args[at + 1]!));
+    if (samples < 0) throw new CommandError(SYNTAX_ERROR);
+  }
+  return samples === 0 ? Number.POSITIVE_INFINITY : samples;
+}
+
+function bytesOf(view: View, key: Buffer, samples: number): number | undefined {
+  const record = view.get(key);
+  if (record === undefined) return undefined;
+  if (record.kind === 'string') return view.text(key).length;
+  if (record.kind === 'list') {
+    const items = view.items(key);
+    return estimate(items.count, lengths(items.from(0, 'up', Math.min(samples, items.count))), samples);
+  }
+  if (record.kind === 'stream') {
+    const { rows } = view.stream(key);
+    return estimate(rows.count, pairLengths(rows.from(0, 'up', Math.min(samples, rows.count))), samples);
+  }
+  if ('head' in record) return moduleTypes[record.kind].bytesOf(view, key);
+  const elements = record.kind === 'zset' ? view.sorted(key).members : view.fields(key);
+  return estimate(elements.count, pairLengths(elements.all()), samples);
+}
+
+function* lengths(items: Iterable<Buffer>): Iterable<number> {
+  for (const item of items) yield item.length;
+}
+
+function* pairLengths(pairs: Iterable<Pair>): Iterable<number> {
+  for (const { key, value } of pairs) yield key.length + value.length;
+}
+
+function estimate(count: number, sizes: Iterable<number>, samples: number): number {
+  let sampled = 0;
+  let bytes = 0;
+  for (const size of sizes) {
+    bytes += size + ELEMENT_OVERHEAD_BYTES;
+    if (++sampled >= samples) break;
+  }
+  return Math.ceil((bytes / Math.max(1, sampled)) * count);
+}
+
+const memoryHelp = {
+  name: 'memory|help',
+  summary: 'Returns helpful text about the different subcommands.',
+  since: '4.0.0',
+  group: 'server',
+  complexity: 'O(1)',
+  arity: 2,
+  ...traits([], ['loading', 'stale']),
+  local: () =>
+    helpReply('memory', [
+      'DOCTOR',
+      "    Tell in words whether this node's memory is enough.",
+      'PURGE',
+      '    Accepted: free memory is given back anyway.',
+      'STATS',
+      '    Return what this node has in memory.',
+      'USAGE <key> [SAMPLES <count>]',
+      '    Return about the bytes that Redis would use for <key> and its value. Nested values are',
+      '    sampled up to <count> times (default: 5, 0 means sample all).',
+    ]),
+} as const satisfies LocalRow;
+
+const memory = {
+  name: 'memory',
+  summary: 'A container for memory diagnostics commands.',
+  since: '4.0.0',
+  group: 'server',
+  complexity: 'Depends on subcommand.',
+  arity: -2,
+  ...traits([], []),
+  subcommands: [...nodeMemoryRows, memoryHelp, usage],
+  local: () => error(SYNTAX_ERROR),
+} as const satisfies LocalRow;
+
+export const objectRows = [object, memory] as const;

@@ -1,0 +1,247 @@
+/**
+ * Walking the keys of a slot: SCAN, KEYS, RANDOMKEY.
+ *
+ * A SCAN cursor is a position in hash order plus one (0 begins and ends), so it means the same on every replica and
+ * outlives restarts and failovers: a key that is there all the while is returned at least once. The handler knows one slot;
+ * the router takes the cursor to the slot whose range holds it, and goes on to the next when a slot answers 0.
+ *
+ * In a table by range keys come in the order of their names, and a cursor stands for a name that the replica remembers (slot/state/scan/cursors.ts).
+ * Or it is the name, as `[name`: then the next one is, too.
+ */
+
+import { array, bulk, NULL, type Reply } from '../../resp/reply.js';
+import type { Random } from '../../runtime/random.js';
+import { isBefore, laterOf } from '../../slot/model/position.js';
+import type { ScanPage, ScanPosition, View, Walk, WantedName } from '../../slot/model/txn.js';
+import { packed } from '../../util/bytes.js';
+import { integerArgument, isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadRow } from '../core/command-spec.js';
+import { syntaxError } from '../core/errors.js';
+import { globMatches } from '../util/glob.js';
+import { fromName, namesLike, namesWith } from './key-intervals.js';
+
+/** COUNT is a hint; more than this in one reply would hold up everyone else. */
+export const scanCountMax = 10_000;
+const COUNT_DEFAULT = 10;
+const KEYS_PAGE = 1000;
+const POSITIONS = 2 ** 46;
+const CURSOR = /^([+-]?\d{1,30})?$/;
+const CURSOR_MAX = 2n ** 64n - 1n;
+
+const scan = {
+  name: 'scan',
+  summary: 'Iterates over the key names in the table.',
+  since: '2.8.0',
+  level: 1,
+  group: 'generic',
+  complexity:
+    'O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return back to 0.',
+  arity: -2,
+  way: 'walk',
+  ...traits('keyspace', ['readonly']),
+  policy: { request: 'special', response: 'special' },
+  validate(args: Args) {
+    if (nameInCursor(args[1]!) === undefined) scanCursor(args[1]!);
+    scanOptions(args);
+  },
+  read: runScan,
+} as const satisfies ReadRow;
+
+export interface ScanOptions {
+  readonly count: number;
+  readonly pattern: Buffer | undefined;
+  readonly type: Buffer | undefined;
+}
+
+/** From the word at `first` on. */
+export function scanOptions(args: Args, first = 2): ScanOptions {
+  let options: ScanOptions = { count: COUNT_DEFAULT, pattern: undefined, type: undefined };
+  for (let at = first; at < args.length; at += 2) {
+    const word = args[at]!;
+    const value = args[at + 1];
+    if (value === undefined) throw syntaxError();
+    if (isWord(word, 'count')) options = { ...options, count: scanCount(value) };
+    else if (isWord(word, 'match')) options = { ...options, pattern: value };
+    else if (first === 2 && isWord(word, 'type')) options = { ...options, type: value };
+    else throw syntaxError();
+  }
+  return options;
+}
+
+function scanCount(value: Buffer): number {
+  const count = integerArgument(value);
+  if (count < 1) throw syntaxError();
+  return Math.min(Number(count), scanCountMax);
+}
+
+/** Where a cursor begins, or CommandError. The router reads cursors through this as well. */
+export function scanCursor(bytes: Buffer): number {
+  const text = bytes.toString('latin1');
+  const cursor = CURSOR.test(text) ? BigInt(text) : undefined;
+  if (cursor === undefined || cursor > CURSOR_MAX || cursor < -CURSOR_MAX) {
+    throw new CommandError('ERR invalid cursor');
+  }
+  // A negative one goes round, as in Redis: then it is behind all keys.
+  return Math.max(0, Number(BigInt.asUintN(64, cursor)) - 1);
+}
+
+function runScan(view: View, args: Args): Reply {
+  const options = scanOptions(args);
+  if (view.isByRange) return scanNames(view, args[1]!, options);
+  const from = scanCursor(args[1]!);
+  if (from >= POSITIONS) return array([bulk('0'), array([])]);
+  const page = view.scan({ from, count: options.count, wants: like(options.pattern) });
+  const cursor = page.next === undefined ? 0 : (page.next as number) + 1;
+  return array([bulk(String(cursor)), array(chosen(page, options))]);
+}
+
+function scanNames(view: View, cursor: Buffer, options: ScanOptions): Reply {
+  const { from, to } = namesLike(options.pattern);
+  // Where the name is not known any more it begins anew.
+  const asked = nameInCursor(cursor) ?? view.nameOfCursor(scanCursor(cursor) + 1);
+  const walk = { from: laterOf(from, asked ?? from), to, count: options.count, wants: like(options.pattern) };
+  if (!isBefore(walk.from, to)) return array([bulk('0'), array([])]);
+  const page = view.scan(walk);
+  const next = page.next as string | undefined;
+  const isNamed = nameInCursor(cursor) !== undefined;
+  const nextCursor = next === undefined ? '0' : isNamed ? fromName(next) : String(view.cursorOf(next));
+  return array([bulk(nextCursor), array(chosen(page, options))]);
+}
+
+/** The name in a cursor of a table by range. */
+export function nameInCursor(cursor: Buffer): string | undefined {
+  return cursor[0] === OPEN ? packed(cursor.subarray(1)) : undefined;
+}
+
+const OPEN = 0x5b;
+
+/** Most names of a walk don't match: they are left out before anything is made of them. */
+function like(pattern: Buffer | undefined): WantedName | undefined {
+  return pattern && ((bytes, from, to) => globMatches(pattern, bytes, { from, to }));
+}
+
+function chosen(page: ScanPage, { pattern, type }: ScanOptions): Reply[] {
+  return page.keys
+    .filter(({ kind }) => type === undefined || isWord(type, kind.toLowerCase()))
+    .filter(({ key }) => pattern === undefined || globMatches(pattern, key))
+    .map(({ key }) => bulk(key));
+}
+
+const keys = {
+  name: 'keys',
+  summary: 'Returns all key names that match a pattern.',
+  since: '1.0.0',
+  level: 1,
+  group: 'generic',
+  complexity: 'O(N) with N being the number of keys in the table.',
+  arity: 2,
+  ...traits(['keyspace', 'dangerous'], ['readonly']),
+  policy: { request: 'all_shards', response: 'concat' },
+  way: 'names',
+  holdsNext: true,
+  read(view, args) {
+    const found: Reply[] = [];
+    const part = view.isByRange ? namesLike(args[1]!) : ALL_HASHES;
+    for (const page of pagesOf(view, { ...part, count: KEYS_PAGE, wants: like(args[1]) }))
+      for (const { key } of page.keys) if (globMatches(args[1]!, key)) found.push(bulk(key));
+    return array(found);
+  },
+} as const satisfies ReadRow;
+
+const randomkey = {
+  name: 'randomkey',
+  summary: 'Returns a random key name from the table.',
+  since: '1.0.0',
+  level: 2,
+  group: 'generic',
+  complexity: 'O(1) for each slot of the table.',
+  arity: 1,
+  ...traits('keyspace', ['readonly']),
+  policy: { request: 'all_shards', response: 'special' },
+  way: 'sample',
+  // The node may continue the search, which must not find the keys of the client's later writes.
+  holdsNext: true,
+  read: (view, _args, { random }) => randomKey(view, random),
+  readAlone: (view, _args, { random }) => randomKeyWithinLimit(view, random),
+} as const satisfies ReadRow;
+
+type Scannable = Pick<View, 'scan' | 'isByRange'>;
+
+/** RANDOMKEY gives up after this many pages without a live key. Most of its pages have one key. */
+const EMPTY_PAGES_MAX = 256;
+
+class TooManyExpired extends Error {}
+
+/** Like `randomKey`, but may return null among many expired keys. The client's node then searches on in small steps (node/routing/keys-scan.ts). */
+function randomKeyWithinLimit(view: View, random: Random): Reply {
+  let emptyPages = 0;
+  const scan = (walk: Walk): ScanPage => {
+    const page = view.scan(walk);
+    if (page.keys.length === 0 && ++emptyPages > EMPTY_PAGES_MAX) throw new TooManyExpired();
+    return page;
+  };
+  try {
+    return randomKey({ scan, isByRange: view.isByRange }, random);
+  } catch (thrown) {
+    if (!(thrown instanceof TooManyExpired)) throw thrown;
+    const key = view.longLivedKey?.();
+    return key !== undefined && view.get(key) !== undefined ? bulk(key) : NULL;
+  }
+}
+
+function randomKey(view: Scannable, random: Random): Reply {
+  if (view.isByRange) return randomName(view, random);
+  const first = keyFrom(view, ALL_HASHES);
+  if (first === undefined) return NULL;
+  // Where the slot's last key stands isn't known: a position beyond it shows that it is lower.
+  let end = POSITIONS;
+  for (;;) {
+    const position = Math.floor(random.float() * end);
+    const found = keyFrom(view, { from: position });
+    if (found !== undefined) return bulk(found);
+    end = position;
+  }
+}
+
+/**
+ * At each character one of those that go on from here, by chance: names lie where people put them, so that one that is made up would nearly
+ * always find the same neighbours.
+ */
+function randomName(view: Scannable, random: Random): Reply {
+  let start = '';
+  for (;;) {
+    const { from, to } = namesWith(start);
+    const some = view.scan({ from, to, count: CHOSEN_FROM });
+    if (some.next === undefined) {
+      const chosen = some.keys[random.below(Math.max(1, some.keys.length))];
+      return chosen === undefined ? NULL : bulk(chosen.key);
+    }
+    const at = start + String.fromCharCode(random.below(256));
+    const key = keyFrom(view, { from: at, to }) ?? keyFrom(view, { from, to });
+    if (key === undefined || key.length <= start.length) return key === undefined ? NULL : bulk(key);
+    start = packed(key.subarray(0, start.length + 1));
+  }
+}
+
+/** Few enough to be looked at together. */
+const CHOSEN_FROM = 100;
+
+const ALL_HASHES = { from: 0 } as const;
+
+/** The first live key of a part. */
+function keyFrom(view: Scannable, part: Pick<Walk, 'from' | 'to'>): Buffer | undefined {
+  for (const { keys } of pagesOf(view, { ...part, count: 1 })) if (keys[0] !== undefined) return keys[0].key;
+  return undefined;
+}
+
+function* pagesOf(view: Scannable, walk: Walk): Iterable<ScanPage> {
+  let from: ScanPosition | undefined = walk.from;
+  while (from !== undefined) {
+    const page: ScanPage = view.scan({ ...walk, from });
+    yield page;
+    from = page.next;
+  }
+}
+
+export const scanRows = [keys, scan, randomkey] as const;

@@ -1,0 +1,134 @@
+/**
+ * Lists: elements from one to another (LMOVE, RPOPLPUSH), and where an element stands (LPOS).
+ */
+import { array, bulk, EMPTY_ARRAY, integer, NULL, type Reply } from '../../resp/reply.js';
+import type { Txn, View } from '../../slot/model/txn.js';
+import { isThere } from '../collections/collection.js';
+import { integerArgument, isWord } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { positiveOption } from '../core/count-arguments.js';
+import { syntaxError } from '../core/errors.js';
+import { keyAt, keys, READ_KEY } from '../core/key-specs.js';
+
+export type End = 'left' | 'right';
+
+export const MOVING = {
+  group: 'list',
+  complexity: 'O(log(N))',
+  ...traits('list', ['write', 'denyoom']),
+  keys: keys(keyAt(1, 'RW', 'access', 'delete'), keyAt(2, 'RW', 'insert')),
+} as const;
+
+const lmove = {
+  name: 'lmove',
+  summary:
+    'Returns an element after popping it from one list and pushing it to another. Deletes the list if the last element was moved.',
+  since: '6.2.0',
+  level: 2,
+  arity: 5,
+  ...MOVING,
+  validate(args: Args) {
+    endNamed(args[3]!);
+    endNamed(args[4]!);
+  },
+  write: (txn, args) => moveItem(txn, args[1]!, args[2]!, endNamed(args[3]!), endNamed(args[4]!)),
+} as const satisfies WriteRow;
+
+const rpoplpush = {
+  name: 'rpoplpush',
+  summary:
+    'Returns the last element of a list after removing and pushing it to another list. Deletes the list if the last element was popped.',
+  since: '1.2.0',
+  level: 2,
+  arity: 3,
+  ...MOVING,
+  write: (txn, args) => moveItem(txn, args[1]!, args[2]!, 'right', 'left'),
+} as const satisfies WriteRow;
+
+export function endNamed(word: Buffer): End {
+  if (isWord(word, 'left')) return 'left';
+  if (isWord(word, 'right')) return 'right';
+  throw syntaxError();
+}
+
+/** Within one list it turns it. */
+export function moveItem(txn: Txn, from: Buffer, to: Buffer, fromEnd: End, toEnd: End): Reply {
+  txn.prefetch([from, to]);
+  if (!isThere(txn, from, 'list')) return NULL;
+  isThere(txn, to, 'list');
+  const source = txn.editItems(from);
+  const rank = fromEnd === 'left' ? 0 : source.count - 1;
+  const item = source.at(rank)!;
+  source.deleteRange(rank, rank + 1);
+  const target = txn.editItems(to);
+  target.insert(toEnd === 'left' ? 0 : target.count, [item]);
+  return bulk(item);
+}
+
+const lpos = {
+  name: 'lpos',
+  summary: 'Returns the index of matching elements in a list.',
+  since: '6.0.6',
+  level: 2,
+  group: 'list',
+  complexity: 'O(N) where N is the number of elements looked at.',
+  arity: -3,
+  ...traits('list', ['readonly']),
+  keys: READ_KEY,
+  validate: (args: Args) => void posOptions(args),
+  read: runLpos,
+} as const satisfies ReadRow;
+
+interface PosOptions {
+  /** The first match that counts; from the tail on where it is negative. */
+  readonly rank: number;
+  /** undefined: one, and no array; 0: all. */
+  readonly count: number | undefined;
+  /** Elements looked at; 0: all. */
+  readonly maxlen: number;
+}
+
+const RANK_ZERO =
+  "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list";
+const RANK_RANGE =
+  'ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807';
+
+function posOptions(args: Args): PosOptions {
+  let options: PosOptions = { rank: 1, count: undefined, maxlen: 0 };
+  for (let at = 3; at < args.length; at += 2) {
+    const word = args[at]!;
+    const value = args[at + 1];
+    if (value === undefined) throw syntaxError();
+    if (isWord(word, 'rank')) options = { ...options, rank: rankArgument(value) };
+    else if (isWord(word, 'count')) options = { ...options, count: positiveOption(value, 'COUNT') };
+    else if (isWord(word, 'maxlen')) options = { ...options, maxlen: positiveOption(value, 'MAXLEN') };
+    else throw syntaxError();
+  }
+  return options;
+}
+
+function rankArgument(value: Buffer): number {
+  const rank = integerArgument(value);
+  if (rank === -9223372036854775808n) throw new CommandError(RANK_RANGE);
+  if (rank === 0) throw new CommandError(RANK_ZERO);
+  return Number(rank);
+}
+
+function runLpos(view: View, args: Args): Reply {
+  const { rank, count, maxlen } = posOptions(args);
+  if (!isThere(view, args[1]!, 'list')) return count === undefined ? NULL : EMPTY_ARRAY;
+  const list = view.items(args[1]!);
+  const up = rank > 0;
+  const looked = maxlen === 0 ? list.count : Math.min(maxlen, list.count);
+  const wanted = count === 0 ? Number.POSITIVE_INFINITY : (count ?? 1);
+  const found: Reply[] = [];
+  let matches = 0;
+  for (const at of list.ranksOf(args[2]!, up ? 0 : list.count - 1, up ? 'up' : 'down', looked)) {
+    if (++matches >= Math.abs(rank)) found.push(integer(at));
+    if (found.length >= wanted) break;
+  }
+  return count === undefined ? (found[0] ?? NULL) : array(found);
+}
+
+export const listMoreRows = [lmove, rpoplpush, lpos] as const;

@@ -1,0 +1,67 @@
+/**
+ * A count-min sketch as a value: rows of counters of 32 bits, one row for each hash, one behind the other.
+ *
+ *   head  varint width | varint depth | u64 count of all that was added
+ */
+
+import { MalformedValue } from '../../rdb/input.js';
+import { integerElement, stringElement } from '../../rdb/module-element-reader.js';
+import { ByteReader, ByteWriter } from '../../util/bytes.js';
+import type { ModuleType } from '../core/module-type.js';
+import { sketchBytesMax } from './size-limits.js';
+
+export interface CountMinHead {
+  readonly width: number;
+  readonly depth: number;
+  /** A number of 64 bits. */
+  readonly count: bigint;
+}
+
+export const COUNTER_BYTES = 4;
+/** What Redis needs beside the counters. */
+const OVERHEAD_BYTES = 32;
+const VERSION = 0;
+
+export function encodeCountMin({ width, depth, count }: CountMinHead): Buffer {
+  return new ByteWriter()
+    .varint(width)
+    .varint(depth)
+    .u32(Number(count >> 32n))
+    .u32(Number(count & 0xffffffffn))
+    .finish();
+}
+
+export function countMinOf(head: Buffer): CountMinHead {
+  const input = new ByteReader(head);
+  const width = input.varint();
+  const depth = input.varint();
+  return { width, depth, count: (BigInt(input.u32()) << 32n) | BigInt(input.u32()) };
+}
+
+export function countersBytes({ width, depth }: Pick<CountMinHead, 'width' | 'depth'>): number {
+  return width * depth * COUNTER_BYTES;
+}
+
+export const countMinType: ModuleType = {
+  version: VERSION,
+  *elementsOf(view, key) {
+    const value = view.sparseBytes(key, 'CMSk-TYPE');
+    const { width, depth, count } = countMinOf(value.head!);
+    for (const number of [width, depth, count]) yield integerElement(number);
+    yield stringElement(value.slice(0, value.length));
+  },
+  restore(txn, key, elements, version) {
+    if (version > VERSION) throw new MalformedValue(`a sketch of the unknown encoding ${version}`);
+    const width = elements.count();
+    const depth = elements.count();
+    const count = elements.integer();
+    const counters = elements.bytes();
+    elements.end();
+    const isSound = width > 0 && depth > 0 && counters.length === countersBytes({ width, depth });
+    if (!isSound || counters.length > sketchBytesMax) throw new MalformedValue('counters of another number');
+    const value = txn.editSparseBytes(key, 'CMSk-TYPE');
+    value.write(0, counters);
+    value.save(encodeCountMin({ width, depth, count }), counters.length);
+  },
+  bytesOf: (view, key) => OVERHEAD_BYTES + view.sparseBytes(key, 'CMSk-TYPE').length,
+};

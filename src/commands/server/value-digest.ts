@@ -1,0 +1,89 @@
+/**
+ * DEBUG DIGEST and DIGEST-VALUE: the digests that Redis makes of the same data, so that a data set can be compared with the Redis that it
+ * came from.
+ *
+ * Sums by exclusive or where order means nothing, a chain where it does. What is hashed here are the parts of a value as DUMP gives them.
+ */
+
+import { openPayload } from '../../rdb/dump-payload.js';
+import { Input } from '../../rdb/input.js';
+import { readValue } from '../../rdb/read-value.js';
+import type { Part } from '../../rdb/value.js';
+import { formatDouble } from '../../resp/number.js';
+
+export type Sha1 = (bytes: Buffer) => Buffer;
+
+const DIGEST_BYTES = 20;
+/** Redis' numbers of its types. */
+const TYPES = { string: 0, list: 1, set: 2, zset: 3, hash: 4, module: 5, stream: 6 } as const;
+const SEQUENCE_BITS = 64n;
+
+export class Digest {
+  readonly bytes = Buffer.alloc(DIGEST_BYTES);
+
+  constructor(private readonly sha1: Sha1) {}
+
+  /** In any order. */
+  add(bytes: Buffer): this {
+    const hash = this.sha1(bytes);
+    for (let at = 0; at < DIGEST_BYTES; at++) this.bytes[at]! ^= hash[at]!;
+    return this;
+  }
+
+  /** In this order. */
+  chain(words: readonly Buffer[]): this {
+    for (const word of words) this.sha1(this.add(word).bytes).copy(this.bytes);
+    return this;
+  }
+
+  /** What belongs together, and stands in no order among others. */
+  addTogether(...words: readonly Buffer[]): void {
+    this.add(new Digest(this.sha1).chain(words).bytes);
+  }
+
+  /** A value as DUMP gives it. */
+  addValue(dump: Buffer, expires: boolean): this {
+    const { value, isValkeys } = openPayload(dump)!;
+    const next = readValue(new Input(value), isValkeys);
+    let part = next();
+    if (part !== undefined) this.chain([numberOf(TYPES[part.kind])]);
+    for (; part !== undefined; part = next()) this.addPart(part);
+    return expires ? this.add(Buffer.from('!!expire!!')) : this;
+  }
+
+  private addPart(part: Part): void {
+    switch (part.kind) {
+      case 'module':
+        // Redis' own modules tell it nothing of their values.
+        return;
+      case 'string':
+        return void this.chain([part.bytes]);
+      case 'list':
+        return void this.chain(part.elements);
+      case 'set':
+        return part.elements.forEach((element) => void this.add(element));
+      case 'hash':
+        return part.fields.forEach(({ key, value }) => void this.addTogether(key, value));
+      case 'zset':
+        return part.members.forEach(({ member, score }) => {
+          this.addTogether(member, Buffer.from(formatDouble(score)));
+        });
+      case 'stream':
+        for (const { id, words } of part.entries) {
+          const [ms, sequence] = [id >> SEQUENCE_BITS, BigInt.asUintN(Number(SEQUENCE_BITS), id)];
+          this.chain([Buffer.from(`${ms}.${sequence}`), ...words]);
+        }
+    }
+  }
+
+  get hex(): string {
+    return this.bytes.toString('hex');
+  }
+}
+
+/** As the network writes it. */
+export function numberOf(value: number): Buffer {
+  const bytes = Buffer.alloc(4);
+  bytes.writeUInt32BE(value);
+  return bytes;
+}

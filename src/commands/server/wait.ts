@@ -1,0 +1,55 @@
+/**
+ * WAIT and WAITAOF: until enough other replicas have this connection's last writes on their disks.
+ *
+ * What counts is known to the leaders (node/routing/wait-command.ts); here are only Redis' words for arguments that make no sense.
+ */
+import { array, integer } from '../../resp/reply.js';
+import { integerArgument, timeoutArgument } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { CommandError, type LocalRow } from '../core/command-spec.js';
+import { NOT_POSITIVE } from '../core/errors.js';
+
+const wait = {
+  name: 'wait',
+  summary: 'Blocks until the given number of other replicas have the last writes of the connection on disk.',
+  since: '3.0.0',
+  group: 'generic',
+  complexity: 'O(1)',
+  arity: 3,
+  ...traits(['blocking', 'connection'], ['blocking']),
+  async local(session, args) {
+    const needed = Math.min(Math.max(0, Number(integerArgument(args[1]!))), REPLICAS_MAX);
+    return integer(await session.replicasWith(needed, timeoutArgument(args[2]!)));
+  },
+} as const satisfies LocalRow;
+
+/** A write of a table in quorum mode is on synced disks before it is answered. */
+const waitAof = {
+  name: 'waitaof',
+  summary:
+    'Blocks until the last writes of the connection are on synced disks: of the leaders, and of the given number of other replicas.',
+  since: '7.2.0',
+  group: 'generic',
+  complexity: 'O(1)',
+  arity: 4,
+  ...traits(['blocking', 'connection'], ['blocking']),
+  async local(session, args) {
+    const local = Number(integerArgument(args[1]!));
+    if (local < 0 || local > 1) throw new CommandError(NO_LOCAL_COUNT);
+    const needed = Number(integerArgument(args[2]!, NOT_POSITIVE));
+    if (needed < 0) throw new CommandError(NOT_POSITIVE);
+    const timeoutMs = timeoutArgument(args[3]!);
+    if (local > 0 && session.isAsync) throw new CommandError(NOT_IN_ASYNC);
+    const count = await session.replicasWith(Math.min(needed, REPLICAS_MAX), timeoutMs);
+    return array([integer(session.isAsync ? 0 : 1), integer(count)]);
+  },
+} as const satisfies LocalRow;
+
+const NO_LOCAL_COUNT = 'ERR value is out of range, must be between 0 and 1';
+const NOT_IN_ASYNC =
+  'ERR WAITAOF cannot be used when numlocal is set in an async table: its leaders tell nobody when they have synced a write';
+
+/** More than any group has. */
+const REPLICAS_MAX = 1000;
+
+export const waitRows = [wait, waitAof] as const;

@@ -1,0 +1,127 @@
+/**
+ * What Redis 8 and Valkey 9 added to strings: DELIFEQ, DELEX, DIGEST, MSETEX. Where the two differ both ways are taken.
+ *
+ * They release locks and guard updates in one command where a script was needed.
+ */
+import { bulk, integer, NULL } from '../../resp/reply.js';
+import type { Txn } from '../../slot/model/txn.js';
+import { integerArgument } from '../core/arguments.js';
+import { traits } from '../core/command-flags.js';
+import { type Args, CommandError, type ReadRow, type WriteRow } from '../core/command-spec.js';
+import { wrongArity } from '../core/errors.js';
+import { countedKeys, DELETE_KEY, keys, READ_KEY } from '../core/key-specs.js';
+import { positiveExpireAt } from '../keys/expire-time.js';
+import { type Comparison, comparisonHolds, comparisonOf, digestText } from './comparison.js';
+import { type SetOptions, setOptions } from './string.js';
+import { bytesAt, checkValueLength } from './value.js';
+
+const DELETING = {
+  group: 'string',
+  ...traits('string', ['write', 'fast']),
+  keys: DELETE_KEY,
+} as const;
+
+function deleteIf(txn: Txn, key: Buffer, comparison: Comparison | undefined): number {
+  if (txn.get(key) === undefined) return 0;
+  if (comparison !== undefined && !comparisonHolds(txn, key, comparison)) return 0;
+  return txn.delete(key) ? 1 : 0;
+}
+
+const delifeq = {
+  name: 'delifeq',
+  summary: 'Deletes a key if its string value equals the given one.',
+  since: '9.0.0',
+  level: 2,
+  complexity: 'O(N) where N is the length of the value.',
+  arity: 3,
+  ...DELETING,
+  write: (txn, args) => integer(deleteIf(txn, args[1]!, { word: 'ifeq', value: args[2]! })),
+} as const satisfies WriteRow;
+
+const delex = {
+  name: 'delex',
+  summary:
+    'Deletes a key, optionally only if its string value, or the digest of it, equals the given one or does not.',
+  since: '8.4.0',
+  level: 2,
+  complexity: 'O(1) without a condition, else O(N) where N is the length of the value.',
+  arity: -2,
+  ...DELETING,
+  validate: (args: Args) => void deleteCondition(args),
+  write: (txn, args) => integer(deleteIf(txn, args[1]!, deleteCondition(args))),
+} as const satisfies WriteRow;
+
+function deleteCondition(args: Args): Comparison | undefined {
+  if (args.length === 2) return undefined;
+  if (args.length !== 4) throw new CommandError(wrongArity('delex'));
+  const comparison = comparisonOf(args[2]!, args[3]);
+  if (comparison === undefined) {
+    throw new CommandError('ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE');
+  }
+  return comparison;
+}
+
+const digest = {
+  name: 'digest',
+  summary: 'Returns the XXH3 digest of a string value.',
+  since: '8.4.0',
+  level: 2,
+  group: 'string',
+  complexity: 'O(N) where N is the length of the value.',
+  arity: 2,
+  ...traits('string', ['readonly', 'fast']),
+  keys: READ_KEY,
+  read(view, args) {
+    const bytes = bytesAt(view, args[1]!);
+    return bytes === undefined ? NULL : bulk(digestText(bytes));
+  },
+} as const satisfies ReadRow;
+
+const msetex = {
+  name: 'msetex',
+  summary:
+    'Atomically sets the string values of several keys with one expiration, optionally only if all or none exist.',
+  since: '8.4.0',
+  level: 2,
+  group: 'string',
+  complexity: 'O(N) where N is the number of keys to set.',
+  arity: -4,
+  ...traits('string', ['write', 'denyoom']),
+  keys: keys(countedKeys(1, ['OW', 'update'], 2)),
+  validate: (args: Args) => void msetexArguments(args),
+  write(txn, args, { nowMs }) {
+    const { pairs, options } = msetexArguments(args);
+    const { condition, expiry } = options;
+    txn.prefetch(pairs.map(([key]) => key));
+    const fits = ([key]: readonly [Buffer, Buffer]): boolean =>
+      (txn.get(key) !== undefined) === (condition === 'present');
+    if (condition !== 'none' && !pairs.every(fits)) return integer(0);
+    const dueMs = expiry && positiveExpireAt(expiry.time, expiry.unit, nowMs, 'msetex');
+    for (const [key, value] of pairs) {
+      const expireAtMs = options.keepExpiry ? txn.get(key)?.expireAtMs : dueMs;
+      if (expireAtMs !== undefined && expireAtMs <= nowMs) txn.delete(key);
+      else txn.put(key, { kind: 'string', value, expireAtMs });
+    }
+    return integer(1);
+  },
+} as const satisfies WriteRow;
+
+interface Values {
+  readonly pairs: readonly (readonly [key: Buffer, value: Buffer])[];
+  readonly options: SetOptions;
+}
+
+/** `numkeys key value ...`, then SET's options but those that concern one old value. */
+export function msetexArguments(args: Args): Values {
+  const count = Number(integerArgument(args[1]!, 'ERR invalid numkeys value'));
+  if (count < 1) throw new CommandError('ERR invalid numkeys value');
+  const end = 2 + count * 2;
+  if (end > args.length) throw new CommandError('ERR wrong number of key-value pairs');
+  const options = setOptions([...args.slice(0, 3), ...args.slice(end)], 'many');
+  if (options.expiry !== undefined) positiveExpireAt(options.expiry.time, options.expiry.unit, 0, 'msetex');
+  const pairs = Array.from({ length: count }, (_, at) => [args[2 + at * 2]!, args[3 + at * 2]!] as const);
+  for (const [, value] of pairs) checkValueLength(value.length);
+  return { pairs, options };
+}
+
+export const stringNewerRows = [delifeq, delex, digest, msetex] as const;

@@ -1,0 +1,100 @@
+/**
+ * Translates the commands that Redis and Valkey accept only from their primary into commands that a client may send. Pure.
+ */
+import type { Argv } from '../client/command-encoding.js';
+import { nameOf } from '../target/key-finder.js';
+
+/** Returns the commands that have the same effect; none if the command changed nothing on the source. */
+export function toClientCommands(argv: Argv): readonly Argv[] {
+  switch (nameOf(argv)) {
+    case 'xadd':
+      return translateXadd(argv);
+    case 'xtrim':
+      return [['XTRIM', argv[1]!, ...parseStreamOptions(argv).trim]];
+    case 'bf.insert':
+      return [translateBloomInsert(argv)];
+    default:
+      return [argv];
+  }
+}
+
+function wordAt(argv: Argv, at: number): string {
+  return String(argv[at]).toLowerCase();
+}
+
+interface StreamOptions {
+  /** The options for trimming, as a client may send them. */
+  readonly trim: Argv;
+  /** IDMP or IDMPAUTO with its arguments. */
+  readonly idempotence: Argv;
+  readonly needsStream: boolean;
+  /** The position of the first word that is no option. */
+  readonly end: number;
+}
+
+/** A primary replaces an approximate threshold by the exact one that it reached. It leaves LIMIT in place, which is then an error for a client. */
+function parseStreamOptions(argv: Argv): StreamOptions {
+  let trim: Argv = [];
+  let limit: Argv = [];
+  let idempotence: Argv = [];
+  let isApproximate = false;
+  let needsStream = false;
+  let at = 2;
+  const take = (count: number): Argv => {
+    at += count;
+    return argv.slice(at - count, at);
+  };
+  for (;;) {
+    const word = wordAt(argv, at);
+    if (word === 'maxlen' || word === 'minid') {
+      isApproximate = wordAt(argv, at + 1) === '~';
+      trim = trim.concat(take(isApproximate || wordAt(argv, at + 1) === '=' ? 3 : 2));
+    } else if (word === 'delref' || word === 'acked') trim = trim.concat(take(1));
+    else if (word === 'limit') limit = take(2);
+    else if (word === 'idmp' || word === 'idmpauto') idempotence = take(word === 'idmp' ? 3 : 2);
+    else if (word === 'nomkstream' || word === 'keepref') {
+      needsStream ||= word === 'nomkstream';
+      at++;
+    } else return { trim: isApproximate ? [...trim, ...limit] : trim, idempotence, needsStream, end: at };
+  }
+}
+
+/** An idempotent XADD arrives with the id that the primary chose, or with `*` if the primary rejected it as a duplicate. */
+function translateXadd(argv: Argv): readonly Argv[] {
+  const { trim, idempotence, needsStream, end } = parseStreamOptions(argv);
+  const [key, id] = [argv[1]!, argv[end]!];
+  const [option, producer, name] = idempotence;
+  if (option !== undefined && String(id) === '*') return [];
+  const add = (options: Argv): Argv => [
+    'XADD',
+    key,
+    ...(needsStream ? ['NOMKSTREAM'] : []),
+    ...options,
+    ...argv.slice(end),
+  ];
+  if (name === undefined) return [add(trim)];
+  // The entry must exist when it is recorded, so trimming comes last.
+  const commands: Argv[] = [add([]), ['XIDMPRECORD', key, producer!, name, id]];
+  const trims = trim.some((_, at) => ['maxlen', 'minid'].includes(wordAt(trim, at)));
+  return trims ? [...commands, ['XTRIM', key, ...trim]] : commands;
+}
+
+/** These options of valkey-bloom tune its own hashing and growth. Each has one argument. */
+const VALKEY_BLOOM_OPTIONS: ReadonlySet<string> = new Set(['tightening', 'seed', 'validatescaleto']);
+
+/** valkey-bloom replicates the creation of every filter as BF.INSERT with all parameters, and without ITEMS if the filter is empty. */
+function translateBloomInsert(argv: Argv): Argv {
+  const options = new Map<string, Argv>();
+  let at = 2;
+  while (at < argv.length && wordAt(argv, at) !== 'items') {
+    const word = wordAt(argv, at);
+    const length = word === 'nocreate' || word === 'nonscaling' ? 1 : 2;
+    if (!VALKEY_BLOOM_OPTIONS.has(word)) options.set(word, argv.slice(at, at + length));
+    at += length;
+  }
+  const [error, capacity] = [options.get('error')?.[1], options.get('capacity')?.[1]];
+  if (at < argv.length || error === undefined || capacity === undefined)
+    return ['BF.INSERT', argv[1]!, ...[...options.values()].flat(), ...argv.slice(at)];
+  const growth = options.get('nonscaling') ?? options.get('expansion') ?? [];
+  return ['BF.RESERVE', argv[1]!, error, capacity, ...growth];
+}

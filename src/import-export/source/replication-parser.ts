@@ -1,0 +1,161 @@
+/**
+ * What a master sends to a replica, from any split of its bytes: pure, bytes in and items out.
+ *
+ *   replies     a line each
+ *   all data    $<length> and an RDB of so many bytes, or $EOF:<forty characters>, an RDB, and the forty characters
+ *   commands    each as clients send them; the offset counts their bytes
+ */
+import { type RdbItem, RdbReader } from '../../rdb/file-reader.js';
+import { MalformedValue } from '../../rdb/input.js';
+import { RequestParser } from '../../resp/parser.js';
+
+export type ReplicaItem =
+  | { readonly kind: 'line'; readonly text: string }
+  | { readonly kind: 'data'; readonly item: RdbItem }
+  /** `offset` is the master's offset at the command's end. */
+  | { readonly kind: 'command'; readonly argv: readonly Buffer[]; readonly offset: number };
+
+const LINE_END = 10;
+const LINE_BYTES_MAX = 65_536;
+const MARK_LENGTH = 40;
+/** Redis' own limits for clients: what the master accepted is not refused here. */
+const LIMITS = {
+  inlineBytesMax: 65_536,
+  multibulkMax: 2 ** 31 - 1,
+  bulkBytesMax: 2 ** 32,
+  queryBufferBytesMax: Number.POSITIVE_INFINITY,
+  unauthenticatedMultibulkMax: 0,
+  unauthenticatedBulkBytesMax: 0,
+};
+
+type Stage = 'lines' | 'header' | 'data' | 'mark' | 'commands';
+
+export class ReplicaStream {
+  private stage: Stage = 'lines';
+  private buffered = Buffer.alloc(0);
+  private reader = new RdbReader();
+  private commands = new RequestParser(LIMITS);
+  private mark = '';
+  /** Bytes that are left of an RDB whose length is known. */
+  private left = Number.POSITIVE_INFINITY;
+  /** The master's offset at the end of what was fed. */
+  private fedOffset = 0;
+
+  feed(chunk: Buffer): void {
+    if (this.stage === 'commands') this.feedCommands(chunk);
+    else if (this.stage === 'data') this.feedData(chunk);
+    else this.buffered = Buffer.concat([this.buffered, chunk]);
+  }
+
+  /** The master's whole data follows; `offset` is where the commands after it begin. */
+  expectData(offset: number): void {
+    this.stage = 'header';
+    this.fedOffset = offset;
+  }
+
+  /** Commands follow. */
+  expectCommands(offset: number): void {
+    this.fedOffset = offset;
+    this.beginCommands();
+  }
+
+  next(): ReplicaItem | undefined {
+    for (;;) {
+      switch (this.stage) {
+        case 'lines': {
+          const text = this.takeLine();
+          return text === undefined ? undefined : { kind: 'line', text };
+        }
+        case 'header': {
+          const text = this.takeLine();
+          if (text === undefined) return undefined;
+          if (text.startsWith('-')) return { kind: 'line', text };
+          this.beginData(text);
+          break;
+        }
+        case 'data': {
+          const item = this.reader.next();
+          if (item === undefined) {
+            if (this.left === 0) throw new MalformedValue('it ends too early');
+            return undefined;
+          }
+          if (item.kind === 'end') this.endData();
+          return { kind: 'data', item };
+        }
+        case 'mark':
+          if (!this.takeMark()) return undefined;
+          break;
+        case 'commands':
+          return this.nextCommand();
+      }
+    }
+  }
+
+  /** Takes one line. Empty lines are skipped: they only show that the master is alive. */
+  private takeLine(): string | undefined {
+    for (;;) {
+      const end = this.buffered.indexOf(LINE_END);
+      if (end < 0 && this.buffered.length > LINE_BYTES_MAX) throw new MalformedValue('a line without an end');
+      if (end < 0) return undefined;
+      const text = this.buffered.toString('utf8', 0, end).trimEnd();
+      this.buffered = this.buffered.subarray(end + 1);
+      if (text !== '') return text;
+    }
+  }
+
+  private beginData(header: string): void {
+    const [, mark, length] = /^\$(?:EOF:(.{40})|(\d+))$/.exec(header) ?? [];
+    if (mark === undefined && length === undefined) throw new MalformedValue('no data follows');
+    this.mark = mark ?? '';
+    this.left = length === undefined ? Number.POSITIVE_INFINITY : Number(length);
+    this.reader = new RdbReader();
+    this.stage = 'data';
+    const first = this.buffered;
+    this.buffered = Buffer.alloc(0);
+    this.feedData(first);
+  }
+
+  private feedData(chunk: Buffer): void {
+    const own = chunk.subarray(0, this.left);
+    this.left -= own.length;
+    this.reader.feed(own);
+    if (own.length < chunk.length) this.buffered = Buffer.concat([this.buffered, chunk.subarray(own.length)]);
+  }
+
+  private endData(): void {
+    const rest = this.reader.rest();
+    if (this.mark === '' && (this.left > 0 || rest.length > 0))
+      throw new MalformedValue('it ends before its announced length');
+    this.buffered = Buffer.concat([rest, this.buffered]);
+    this.stage = 'mark';
+  }
+
+  private takeMark(): boolean {
+    const length = this.mark === '' ? 0 : MARK_LENGTH;
+    if (this.buffered.length < length) return false;
+    if (this.buffered.toString('latin1', 0, length) !== this.mark)
+      throw new MalformedValue('its end is not marked');
+    this.buffered = this.buffered.subarray(length);
+    this.beginCommands();
+    return true;
+  }
+
+  private beginCommands(): void {
+    this.stage = 'commands';
+    this.commands = new RequestParser(LIMITS);
+    const first = this.buffered;
+    this.buffered = Buffer.alloc(0);
+    this.feedCommands(first);
+  }
+
+  private feedCommands(chunk: Buffer): void {
+    this.fedOffset += chunk.length;
+    this.commands.feed(chunk);
+  }
+
+  private nextCommand(): ReplicaItem | undefined {
+    const argv = this.commands.next();
+    if (argv === undefined) return undefined;
+    return { kind: 'command', argv, offset: this.fedOffset - this.commands.bufferedBytes };
+  }
+}

@@ -1,0 +1,60 @@
+/**
+ * Renews a process's own certificate before it expires, where the authority's key is configured. Certificates that an operator has made are left alone.
+ */
+import { X509Certificate } from 'node:crypto';
+import { readFile, rename, writeFile } from 'node:fs/promises';
+import { MEMBER_NAME } from '../rpc/security/credentials.js';
+import { pollFile } from '../rpc/security/secret-files.js';
+import { decodeText } from '../runtime/config-parsing.js';
+import type { Env } from '../runtime/env.js';
+import { issueCertificate, isToBeRenewed } from './certificate-authority.js';
+
+export interface CertificateFiles {
+  readonly tlsCertFile?: string | undefined;
+  readonly tlsKeyFile?: string | undefined;
+  readonly tlsCaFile?: string | undefined;
+  readonly tlsCaKeyFile?: string | undefined;
+}
+
+/** A corrected clock can make the certificate invalid at any moment. */
+const CHECK_EVERY_MS = 10_000;
+
+/** Renews the certificate if it is due. Processes call it before they first read the files: after a long stop the old one may have expired. */
+export async function renewCertificate(files: CertificateFiles, nowMs: number): Promise<boolean> {
+  const { tlsCertFile, tlsKeyFile, tlsCaFile, tlsCaKeyFile } = files;
+  if (!tlsCertFile || !tlsKeyFile || !tlsCaFile || !tlsCaKeyFile) return false;
+  const read = async (file: string): Promise<string> => decodeText(await readFile(file));
+  const own = new X509Certificate(await read(tlsCertFile));
+  const isOurs = own.subjectAltName?.includes(MEMBER_NAME) ?? false;
+  if (!isOurs || !isToBeRenewed(own.toString(), nowMs)) return false;
+  const authority = { certificate: await read(tlsCaFile), key: await read(tlsCaKeyFile) };
+  // A clock from before the authority existed is wrong, and would replace a good certificate with an expired one.
+  if (nowMs < Date.parse(new X509Certificate(authority.certificate).validFrom)) return false;
+  const next = await issueCertificate(authority, own.subject.replace(/^CN=/, ''), nowMs);
+  const shown = next.certificate + authority.certificate;
+  // One file for both changes at once; two are read again until they fit.
+  if (tlsCertFile === tlsKeyFile) await replaceFile(tlsCertFile, next.key + shown);
+  else {
+    await replaceFile(tlsKeyFile, next.key);
+    await replaceFile(tlsCertFile, shown);
+  }
+  return true;
+}
+
+/** Checks the certificate every few seconds; returns a function that ends this. rpc/security/secret-files.ts notices the new content of the files. */
+export function keepCertificate(files: CertificateFiles, env: Env): () => void {
+  if (files.tlsCaKeyFile === undefined) return () => {};
+  const renew = async (): Promise<void> => void (await renewCertificate(files, env.wallMs()));
+  return pollFile(
+    env,
+    'the certificate could not be renewed',
+    files.tlsCertFile ?? '',
+    renew,
+    CHECK_EVERY_MS,
+  );
+}
+
+async function replaceFile(path: string, text: string): Promise<void> {
+  await writeFile(`${path}.new`, text, { mode: 0o600, flush: true });
+  await rename(`${path}.new`, path);
+}

@@ -1,0 +1,275 @@
+/**
+ * The sections of INFO.
+ */
+import { redisVersion } from '../../commands/server/connection.js';
+import { MODULES } from '../../commands/server/module.js';
+import { packageVersion } from '../../rpc/grpc/package-root.js';
+import type { Clients } from '../clients/client-registry.js';
+import { clusterNodeName } from '../clients/redis-cluster/cluster-view.js';
+import type { Port } from '../clients/session.js';
+import type { Node } from '../node.js';
+import type { CommandStats } from '../stats/command-stats.js';
+import type { LiveSettings } from '../stats/live-settings.js';
+import type { ProcessFigures } from '../stats/process-stats.js';
+import type { InfoClient, Keyspace } from './keyspace-section.js';
+import { memorySection, poolBytes } from './memory-section.js';
+import type { StatsSection } from './stats-section.js';
+
+type Section = readonly (readonly [string, string])[];
+
+export interface InfoParts {
+  readonly node: Node | undefined;
+  readonly figures: ProcessFigures;
+  readonly settings: LiveSettings;
+  readonly clients: Clients;
+  readonly commandStats: CommandStats;
+  readonly keyspace: Keyspace;
+  readonly stats: StatsSection;
+}
+
+/** The sections in Redis' order. */
+export async function infoSections(
+  parts: InfoParts,
+  client: InfoClient,
+): Promise<readonly (readonly [title: string, Section])[]> {
+  const sections = await ownSections(parts, client);
+  return sections.map(([title, fields]) => [title, [...fields, ...zerosOf(title)]] as const);
+}
+
+async function ownSections(
+  { node, figures, settings, clients, commandStats, keyspace, stats }: InfoParts,
+  client: InfoClient,
+): Promise<readonly (readonly [title: string, Section])[]> {
+  const ofNode = (title: string, section: (node: Node) => Section): (readonly [string, Section])[] =>
+    node === undefined ? [] : [[title, section(node)]];
+  const { port } = client;
+  const { databases, tables } =
+    node === undefined ? { databases: [], tables: [] } : await keyspace.sections(node, client);
+  const blocked = commandStats.waiting + clients.waiting;
+  return [
+    ['Server', serverSection(node, figures, port)],
+    ['Clients', clientsSection(node, settings.maxClients, figures, blocked, clients)],
+    ['Memory', memorySection(node, figures, clients)],
+    ...ofNode('Pool', poolSection),
+    ['Persistence', persistenceSection(node, figures.wallMs())],
+    ['Stats', [...stats.section(node?.replicas.figures), ...channelFigures(node)]],
+    ['Replication', replicationSection(node)],
+    ...ofNode('Async', asyncSection),
+    ['CPU', cpuSection(figures)],
+    ['Modules', modulesSection()],
+    ['Commandstats', commandStats.commandSection()],
+    ['Errorstats', commandStats.errorSection()],
+    [
+      'Latencystats',
+      settings.latencyTracking ? commandStats.latencySection(settings.latencyPercentiles) : [],
+    ],
+    ['Cluster', [['cluster_enabled', port === 'cluster' ? '1' : '0']]],
+    ['Tables', tables],
+    ['Keyspace', databases],
+  ];
+}
+
+function serverSection(node: Node | undefined, figures: ProcessFigures, port: Port): Section {
+  const seconds = Math.floor(figures.uptimeSeconds());
+  return [
+    ['redis_version', redisVersion],
+    ['talus_version', packageVersion()],
+    ['redis_mode', port === 'cluster' ? 'cluster' : 'standalone'],
+    ['os', figures.system],
+    ['arch_bits', '64'],
+    ['multiplexing_api', 'libuv'],
+    ['process_supervised', 'no'],
+    ['process_id', String(figures.pid)],
+    ['tcp_port', String(figures.ports[port])],
+    ['server_time_usec', String(Math.floor(figures.wallMs() * 1000))],
+    ['uptime_in_seconds', String(seconds)],
+    ['uptime_in_days', String(Math.floor(seconds / 86_400))],
+    ['executable', process.execPath],
+    ['io_threads_active', '0'],
+    ...(node === undefined ? [] : identityOf(node)),
+  ];
+}
+
+function modulesSection(): Section {
+  return MODULES.map(({ name, version }) => [
+    'module',
+    `name=${name},ver=${version},api=1,filters=0,usedby=[],using=[],options=[]`,
+  ]);
+}
+
+function identityOf(node: Node): Section {
+  return [
+    ['run_id', clusterNodeName(node.incarnation, node.nodeId)],
+    ['node_id', String(node.nodeId)],
+    ['cluster_id', node.clusterId],
+  ];
+}
+
+/** Numbers of channels and patterns that clients of this node listen to. */
+function channelFigures(node: Node | undefined): Section {
+  const { channel, pattern, shard } = node?.channels.here.topics.counts ?? {
+    channel: 0,
+    pattern: 0,
+    shard: 0,
+  };
+  return [
+    ['pubsub_channels', String(channel)],
+    ['pubsub_patterns', String(pattern)],
+    ['pubsubshard_channels', String(shard)],
+    ['tracking_total_keys', String(node?.channels.copies.keyCount ?? 0)],
+    ['tracking_total_items', String(node?.channels.copies.itemCount ?? 0)],
+    ['tracking_total_prefixes', String(node?.channels.here.topics.counts.prefix ?? 0)],
+  ];
+}
+
+function clientsSection(
+  node: Node | undefined,
+  maxClients: number,
+  figures: ProcessFigures,
+  blocked: number,
+  { largestBuffers, keysWaitedFor, subscribers, watching }: Clients,
+): Section {
+  return [
+    ['connected_clients', String(figures.connections())],
+    ['cluster_connections', '0'],
+    ['maxclients', String(maxClients)],
+    ['client_recent_max_input_buffer', String(largestBuffers.input)],
+    ['client_recent_max_output_buffer', String(largestBuffers.output)],
+    ['blocked_clients', String(blocked)],
+    ['tracking_clients', String(node?.channels.copies.count ?? 0)],
+    ['pubsub_clients', String(subscribers)],
+    ['watching_clients', String(watching.clients)],
+    ['total_watched_keys', String(watching.keys)],
+    ['total_blocking_keys', String(keysWaitedFor.all)],
+    ['total_blocking_keys_on_nokey', String(keysWaitedFor.orGone)],
+  ];
+}
+
+function persistenceSection(node: Node | undefined, wallMs: number): Section {
+  return [
+    // 1 until the node knows the tables: clients that check this before they go on would SELECT in vain.
+    ['loading', node === undefined || node.topology().isUnknown ? '1' : '0'],
+    ['async_loading', '0'],
+    // Every write is in the log before it is answered, or within a second after it if the table is async.
+    ['rdb_changes_since_last_save', '0'],
+    ['rdb_bgsave_in_progress', '0'],
+    ['rdb_last_save_time', String(Math.floor(wallMs / 1000))],
+    ['rdb_last_bgsave_status', 'ok'],
+    ['rdb_current_bgsave_time_sec', '-1'],
+    ['aof_current_rewrite_time_sec', '-1'],
+    ['aof_enabled', '1'],
+    ['aof_rewrite_in_progress', '0'],
+    ['aof_last_bgrewrite_status', 'ok'],
+    ['aof_last_write_status', 'ok'],
+    ...(node === undefined ? [] : diskFigures(node)),
+  ];
+}
+
+function diskFigures(node: Node): Section {
+  return [
+    ['aof_current_size', String(node.binlog.sizeBytes)],
+    ['binlog_bytes', String(node.binlog.sizeBytes)],
+    ['dirty_bytes', String(node.checkpointer.dirtyBytes)],
+    ['disk_low', node.replicas.diskLow ? '1' : '0'],
+  ];
+}
+
+function poolSection(node: Node): Section {
+  const { replicas, checkpointer, settings } = node;
+  const { figures } = replicas;
+  return [
+    ['pool_bytes', String(poolBytes(node))],
+    ['pool_bytes_max', String(settings.slot.poolBytes)],
+    ['pool_dirty_bytes', String(checkpointer.dirtyBytes)],
+    ['pool_faults', String(figures.faults)],
+    ['pool_reruns_most', String(figures.rerunsMost)],
+    ['pool_records_loaded', String(figures.recordsLoaded)],
+    ['pool_pages_loaded', String(figures.pagesLoaded)],
+    ['pool_records_evicted', String(figures.recordsEvicted)],
+    ['pool_pages_evicted', String(figures.pagesEvicted)],
+    ['reads_refused', String(figures.readsRefused)],
+  ];
+}
+
+/** Processor times in seconds, with Redis' names; there are no child processes. */
+function cpuSection(figures: ProcessFigures): Section {
+  const { user, system } = figures.cpu();
+  const seconds = (micros: number): string => (micros / 1e6).toFixed(6);
+  return [
+    ['used_cpu_sys', seconds(system)],
+    ['used_cpu_user', seconds(user)],
+    ['used_cpu_sys_children', seconds(0)],
+    ['used_cpu_user_children', seconds(0)],
+  ];
+}
+
+function replicationSection(node: Node | undefined): Section {
+  return [
+    ['role', 'master'],
+    // Clients see no replicas, and need not look for any.
+    ['connected_slaves', '0'],
+    ['master_failover_state', 'no-failover'],
+    ['master_replid', clusterNodeName(node?.clusterId ?? '', node?.nodeId ?? 0)],
+    ['master_replid2', '0'.repeat(40)],
+    ['second_repl_offset', '-1'],
+    ...(node === undefined ? [] : replicaFigures(node)),
+  ];
+}
+
+function replicaFigures(node: Node): Section {
+  const slots = [...node.replicas.all];
+  return [
+    ['replicas', String(slots.length)],
+    ['replicas_damaged', String(node.replicas.damaged.size)],
+    ['slots_led', String(slots.filter((slot) => slot.isLeader).length)],
+    ['snapshots_sent', String(node.snapshots.figures.sent)],
+    ['snapshots_received', String(node.snapshots.figures.received)],
+    ['snapshots_failed', String(node.snapshots.figures.failed)],
+    ['placement_manager', node.placementUp ? 'up' : 'down'],
+  ];
+}
+
+/** For async tables: writes that were lost since the start in slots that this node led. */
+function asyncSection(node: Node): Section {
+  const { cuts, all } = node.replicas;
+  const slots = [...all].filter(({ descriptor }) => descriptor.isAsync);
+  const tables = node.topology().topology.tables.filter(({ mode }) => mode === 'async');
+  return [
+    ['async_tables', tables.map(({ name }) => name).join(',')],
+    ['async_replicas', String(slots.length)],
+    ['async_replicas_ahead', String(slots.filter((slot) => slot.hasUncommitted).length)],
+    ['async_rollbacks', String(cuts.rollbacks)],
+    ['async_writes_cut', String(cuts.writes)],
+    ['async_keys_cut', String(cuts.keys)],
+    ['async_writes_in_doubt', String(cuts.doubtfulWrites)],
+  ];
+}
+
+// Fields of INFO for things that don't exist here: snapshots in files of their own, processes that write them, eviction, defragmentation, replicas
+// that a client could see. Monitoring tools read these fields by name, and some of them fail when one is missing.
+
+const ZEROS: Readonly<Record<string, string>> = {
+  Server: 'redis_git_sha1 redis_git_dirty redis_build_id',
+  Memory: `
+    rss_overhead_bytes mem_fragmentation_bytes mem_not_counted_for_evict mem_replication_backlog
+    mem_total_replication_buffers mem_clients_slaves mem_cluster_links mem_aof_buffer active_defrag_running lazyfree_pending_objects
+    lazyfreed_objects`,
+  Persistence: `
+    current_cow_peak current_cow_size current_cow_size_age current_fork_perc current_save_keys_processed current_save_keys_total
+    rdb_last_bgsave_time_sec rdb_saves rdb_last_cow_size rdb_last_load_keys_expired rdb_last_load_keys_loaded aof_rewrite_scheduled
+    aof_last_rewrite_time_sec aof_rewrites aof_rewrites_consecutive_failures aof_last_cow_size aof_pending_rewrite aof_buffer_length
+    aof_pending_bio_fsync aof_delayed_fsync module_fork_in_progress module_fork_last_cow_size`,
+  Stats: `
+    evicted_keys evicted_clients total_eviction_exceeded_time current_eviction_exceeded_time expired_time_cap_reached_count
+    total_net_repl_input_bytes instantaneous_input_repl_kbps instantaneous_output_repl_kbps latest_fork_usec
+    total_forks sync_full sync_partial_ok sync_partial_err migrate_cached_sockets slave_expires_tracked_keys active_defrag_hits
+    active_defrag_misses active_defrag_key_hits active_defrag_key_misses total_active_defrag_time current_active_defrag_time
+    unexpected_error_replies dump_payload_sanitizations io_threaded_reads_processed io_threaded_writes_processed`,
+  Replication: `
+    master_repl_offset repl_backlog_active repl_backlog_size repl_backlog_first_byte_offset repl_backlog_histlen`,
+};
+
+function zerosOf(title: string): readonly (readonly [string, string])[] {
+  const names = ZEROS[title]?.trim().split(/\s+/) ?? [];
+  return names.map((name) => [name, '0'] as const);
+}

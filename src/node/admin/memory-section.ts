@@ -1,0 +1,78 @@
+/**
+ * INFO's section Memory. No data is evicted: what doesn't fit in memory is on disk. So `used_memory` is the memory of the whole process, and the size
+ * of the data set is that of its part in memory.
+ */
+import { scriptMemoryBytes } from '../../scripting/state-machine.js';
+import type { Clients } from '../clients/client-registry.js';
+import type { Node } from '../node.js';
+import type { ProcessFigures } from '../stats/process-stats.js';
+
+type Section = readonly (readonly [string, string])[];
+
+export function memorySection(
+  node: Node | undefined,
+  figures: ProcessFigures,
+  clients: Pick<Clients, 'bufferBytes'>,
+): Section {
+  const { systemBytes, peakBytes, startBytes } = figures.memoryLimits();
+  const usedBytes = figures.memoryBytes();
+  const dataBytes = poolBytes(node);
+  const scripts = node?.scripts.known ?? { count: 0, bytes: 0 };
+  const { allocatedBytes, activeBytes } = figures.heap();
+  return [
+    ...withHuman('used_memory', usedBytes),
+    ...withHuman('used_memory_rss', usedBytes),
+    ...withHuman('used_memory_peak', peakBytes),
+    ['used_memory_peak_perc', percent(usedBytes, peakBytes)],
+    ['used_memory_overhead', String(Math.max(0, usedBytes - dataBytes))],
+    ['used_memory_startup', String(startBytes)],
+    ['used_memory_dataset', String(dataBytes)],
+    ['used_memory_dataset_perc', percent(dataBytes, usedBytes - startBytes)],
+    ['allocator_allocated', String(allocatedBytes)],
+    ['allocator_active', String(activeBytes)],
+    ['allocator_resident', String(usedBytes)],
+    ...withHuman('total_system_memory', systemBytes),
+    ...withHuman('used_memory_lua', scriptMemoryBytes()),
+    ['used_memory_vm_eval', String(scriptMemoryBytes())],
+    ...withHuman('used_memory_vm_total', scriptMemoryBytes()),
+    ...withHuman('used_memory_scripts', scripts.bytes),
+    ['number_of_cached_scripts', String(scripts.count)],
+    ...withHuman('maxmemory', 0),
+    ['maxmemory_policy', 'noeviction'],
+    ['allocator_frag_ratio', ratio(activeBytes, allocatedBytes)],
+    ['allocator_frag_bytes', String(activeBytes - allocatedBytes)],
+    ['allocator_rss_ratio', ratio(usedBytes, activeBytes)],
+    ['allocator_rss_bytes', String(usedBytes - activeBytes)],
+    ['rss_overhead_ratio', '1.00'],
+    ['mem_fragmentation_ratio', '1.00'],
+    ['mem_clients_normal', String(clients.bufferBytes)],
+    ['mem_allocator', 'v8'],
+  ];
+}
+
+/** The buffer pools of this node's slots together. */
+export function poolBytes(node: Node | undefined): number {
+  return [...(node?.replicas.all ?? [])].reduce((sum, { state }) => sum + state.poolBytes, 0);
+}
+
+function withHuman(field: string, bytes: number): Section {
+  return [
+    [field, String(bytes)],
+    [`${field}_human`, humanBytes(bytes)],
+  ];
+}
+
+/** A size for people, as Redis writes it. */
+function humanBytes(bytes: number): string {
+  if (bytes < 1024) return `${bytes}B`;
+  const power = Math.min(4, Math.floor(Math.log2(bytes) / 10));
+  return `${(bytes / 1024 ** power).toFixed(2)}${'KMGT'[power - 1]}`;
+}
+
+function percent(part: number, whole: number): string {
+  return `${((100 * part) / Math.max(1, whole)).toFixed(2)}%`;
+}
+
+function ratio(one: number, other: number): string {
+  return (one / Math.max(1, other)).toFixed(2);
+}

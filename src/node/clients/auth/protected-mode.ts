@@ -1,0 +1,29 @@
+/**
+ * Protected mode, as in Redis: a client from another machine is admitted only if table `default` has a password.
+ *
+ * Each request checks again until the client is admitted, because the node may learn of the password after the client has connected.
+ */
+import { DEFAULT_TABLE_ID } from '../../../cluster/topology.js';
+import type { RequestHandler } from '../../../resp/connection.js';
+import { error } from '../../../resp/reply.js';
+import type { SessionHost } from '../session.js';
+
+const PROTECTED = error(
+  'DENIED Talus is running in protected mode because protected-mode is on and table default has no password. Connect from ' +
+    'the machine itself, set a password, or start the node with --protected-mode false.',
+);
+
+/** Wraps the session of a client from another machine. The caller checks the address and the setting (`open` in node/process.ts). */
+export function admitGuarded(session: RequestHandler, host: SessionHost): RequestHandler {
+  let isAdmitted = false;
+  return {
+    execute: (argv, answer) => {
+      isAdmitted ||= host.topology().tableById(DEFAULT_TABLE_ID)?.passwordHash !== undefined;
+      if (isAdmitted) return session.execute(argv, answer);
+      answer(PROTECTED);
+      return 'go';
+    },
+    inputEnded: () => session.inputEnded?.(),
+    closed: () => session.closed(),
+  };
+}

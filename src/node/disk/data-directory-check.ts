@@ -1,0 +1,95 @@
+/**
+ * Checks before a node process changes its data folder: does the folder belong to this node, is that node running elsewhere, and does PM know
+ * the node by that identity?
+ *
+ * Every refusal comes before a byte is written: no log, no pid file, and the end of a torn binlog stays as it is. If PM can't be reached, only
+ * the folder is checked; peers and PM get this start's number, and can refuse the node later.
+ */
+import { FEATURE_LEVEL } from '../../cluster/features.js';
+import { placementRefusal } from '../../rpc/placement/startup-check.js';
+import type { NodeAddress } from '../../rpc/placement/topology-wire.js';
+import { hostPort, securityOf } from '../../rpc/security/credentials.js';
+import { exchangeAddresses } from '../../rpc/services/address-service.js';
+import { cloneRejection } from '../../rpc/transport/known-boots.js';
+import { refuseLiveOwner } from '../../runtime/directory-lock.js';
+import { silentLog } from '../../runtime/env.js';
+import { systemEnv } from '../../runtime/system-env.js';
+import { nodeFiles } from '../../storage/node-files.js';
+import type { NodeConfig } from '../config/config.js';
+import { type FolderFacts, type Identity, readDataFolder } from '../identity/data-directory.js';
+import { REGISTRATION_FILE, readJson } from '../identity/json-files.js';
+import { readTopology } from '../topology/topology-file.js';
+
+export interface Ports {
+  readonly resp: number;
+  readonly cluster: number;
+  readonly peer: number;
+  readonly http: number;
+}
+
+export function portsOf({ port, clusterPort, peerPort, httpPort }: NodeConfig): Ports {
+  return {
+    resp: port,
+    cluster: clusterPort ?? port + 100,
+    peer: peerPort ?? port + 200,
+    http: httpPort ?? port + 400,
+  };
+}
+
+/** The node's address as PM publishes it. */
+export function addressOf(config: NodeConfig): NodeAddress {
+  const ports = portsOf(config);
+  return {
+    name: config.name,
+    host: config.advertiseHost ?? config.host,
+    peerPort: config.advertisePeerPort ?? ports.peer,
+    respPort: ports.resp,
+    clusterPort: ports.cluster,
+    httpPort: ports.http,
+    ...(config.manager && { managerPort: config.managerPort }),
+    zone: config.zone,
+    ...(config.machine === '' ? {} : { machine: config.machine }),
+  };
+}
+
+/** Rejects with one sentence for the operator when the node must not start. */
+export async function admitDataFolder(config: NodeConfig, address: NodeAddress): Promise<FolderFacts> {
+  const { dataDir, name, pm } = config;
+  await refuseLiveOwner(dataDir);
+  const files = nodeFiles(dataDir);
+  const facts = await readDataFolder(files, dataDir, name).catch(orNoFolder);
+  const { identity, boot = { number: 0, id: '' } } = facts;
+  if (identity === undefined) return facts;
+  const registration = await readJson<{ readonly key: string }>(files, REGISTRATION_FILE);
+  const asker = { addresses: pm, security: securityOf(config), env: systemEnv(silentLog) };
+  await rejectClone(config, identity, asker);
+  const registrationKey = registration?.key ?? '';
+  // Send the feature level here too: without it the whole cluster would fall back to level 1 until the node registers.
+  const asked = { registrationKey, ...identity, address, boot, featureLevel: FEATURE_LEVEL };
+  const why = await placementRefusal(asker, asked);
+  if (why === undefined) return facts;
+  throw new Error(
+    `data-dir ${dataDir} (node id ${identity.nodeId} of cluster ${identity.clusterId}) is refused by the placement manager: ${why}`,
+  );
+}
+
+/** Rejects if this node already answers at the address that it had when the directory was last written. This works without a placement manager. */
+async function rejectClone(
+  { dataDir, name }: NodeConfig,
+  { clusterId, nodeId }: Identity,
+  caller: Parameters<typeof exchangeAddresses>[1],
+): Promise<void> {
+  const topology = await readTopology(nodeFiles(dataDir));
+  const recorded = topology?.nodes.find((node) => node.nodeId === nodeId);
+  if (recorded === undefined) return;
+  const address = hostPort(recorded.host, recorded.peerPort);
+  const running = await exchangeAddresses(address, caller);
+  if (running?.clusterId === clusterId && running.nodeId === nodeId)
+    throw new Error(`data-dir ${dataDir} is rejected: ${cloneRejection(nodeId, name, address)}`);
+}
+
+/** A path that is not a folder counts as an empty one here: opening the folder reports it. */
+function orNoFolder(why: NodeJS.ErrnoException): FolderFacts {
+  if (why.code !== 'ENOTDIR') throw why;
+  return { identity: undefined, boot: undefined };
+}

@@ -1,0 +1,73 @@
+/**
+ * Which node a data folder belongs to, checked before anything in it is touched: a folder of another node, cluster or format is refused, and
+ * so is an older copy of this node's folder.
+ *
+ * `identity.json` says which cluster and node the folder belongs to, under which name, and in which format it is written.
+ * `boot.json` numbers the starts: raised durably before this process sends anything to anyone. If a peer or PM has seen a later start of this
+ * node, or a different one with the same number, this folder has lost votes and acknowledgements. The placement manager keeps the number, and all
+ * nodes have it with the topology.
+ */
+import { join } from 'node:path';
+import type { Boot } from '../../cluster/topology.js';
+import type { Random } from '../../runtime/random.js';
+import type { Files } from '../../storage/files.js';
+import { readJson, writeJson } from './json-files.js';
+
+/** Raised with any format in the folder that an earlier program can't read. Format 1 had no number. */
+export const FOLDER_FORMAT = 2;
+
+export const IDENTITY_FILE = 'identity.json';
+export const BOOT_FILE = 'boot.json';
+export const TOPOLOGY_FILE = 'topology.json';
+export const TOPOLOGY_CHANGES_FOLDER = 'topology-changes';
+
+export interface Identity {
+  readonly clusterId: string;
+  readonly nodeId: number;
+}
+
+export interface StoredIdentity extends Identity {
+  readonly format?: number;
+  readonly name?: string;
+}
+
+export interface FolderFacts {
+  /** The node's identity; undefined: the folder belongs to no node yet. */
+  readonly identity: Identity | undefined;
+  /** The previous start's number. */
+  readonly boot: Boot | undefined;
+}
+
+/** Reads only. Rejects with one sentence for the operator. */
+export async function readDataFolder(files: Files, folder: string, name: string): Promise<FolderFacts> {
+  const stored = await readJson<StoredIdentity>(files, IDENTITY_FILE);
+  const boot = await readJson<Boot>(files, BOOT_FILE);
+  if (stored === undefined) return { identity: undefined, boot };
+  const { clusterId, nodeId, format = 1 } = stored;
+  if (format !== FOLDER_FORMAT) {
+    const whose = format > FOLDER_FORMAT ? 'a newer' : 'an older';
+    throw new Error(
+      `data-dir ${folder} is of format ${format}, this program reads format ${FOLDER_FORMAT}: ${whose} version of Talus wrote it`,
+    );
+  }
+  if (stored.name !== undefined && stored.name !== name) {
+    throw new Error(
+      `data-dir ${folder} belongs to node ${stored.name} (id ${nodeId} of cluster ${clusterId}), this is ${name}: ` +
+        `set another data-dir, or change the name in ${join(folder, IDENTITY_FILE)} if the node is to be renamed`,
+    );
+  }
+  return { identity: { clusterId, nodeId }, boot };
+}
+
+/** The identity as it is written to the file. */
+export function identityRow({ clusterId, nodeId }: Identity, name: string | undefined): StoredIdentity {
+  return { format: FOLDER_FORMAT, clusterId, nodeId, ...(name !== undefined && { name }) };
+}
+
+/** Gives this start a number of its own, which is durable when it resolves. */
+export async function raiseBoot(files: Files, last: Boot | undefined, random: Random): Promise<Boot> {
+  const id = Array.from({ length: 2 }, () => random.u32().toString(16).padStart(8, '0')).join('');
+  const boot = { number: (last?.number ?? 0) + 1, id };
+  await writeJson(files, BOOT_FILE, boot);
+  return boot;
+}

@@ -1,0 +1,76 @@
+/**
+ * Small files of a node, each written as a whole, such as its identity and the last known topology. They are JSON, because people read them.
+ */
+import { type Env, pause } from '../../runtime/env.js';
+import type { Random } from '../../runtime/random.js';
+import { isDiskFull } from '../../storage/disk-full.js';
+import type { Files } from '../../storage/files.js';
+
+export const REGISTRATION_FILE = 'registration.json';
+const ROOM_CHECK_MS = 500;
+
+export async function readJson<T>(files: Files, path: string): Promise<T | undefined> {
+  const bytes = await files.readWhole(path);
+  if (bytes === undefined) return undefined;
+  try {
+    return JSON.parse(bytes.toString()) as T;
+  } catch (why) {
+    throw new Error(
+      `${path} is damaged (${(why as Error).message}): bring it back, or give the node an empty data-dir`,
+    );
+  }
+}
+
+/** Writes a file; it is durable when it resolves. */
+export function writeJson(files: Files, path: string, value: object): Promise<void> {
+  return files.writeWhole(path, jsonBytes(value));
+}
+
+export function jsonBytes(value: object): Buffer {
+  return Buffer.from(`${textOf(value)}\n`);
+}
+
+/** Values at this depth are written on one line, so that a topology of ten thousand slots has that many lines and not ten times as many. */
+const DEPTH_IN_LINES = 4;
+
+/** JSON for people. */
+function textOf(value: unknown, depth = 0): string {
+  if (depth === DEPTH_IN_LINES || typeof value !== 'object' || value === null) return JSON.stringify(value);
+  const isList = Array.isArray(value);
+  const parts = isList
+    ? value.map((one) => textOf(one, depth + 1))
+    : Object.entries(value)
+        .filter(([, one]) => one !== undefined)
+        .map(([name, one]) => `${JSON.stringify(name)}: ${textOf(one, depth + 1)}`);
+  const [open, close] = isList ? '[]' : '{}';
+  if (parts.length === 0) return `${open}${close}`;
+  const margin = `\n${'  '.repeat(depth)}`;
+  return `${open}${margin}  ${parts.join(`,${margin}  `)}${margin}${close}`;
+}
+
+/** Returns a function that runs the write of a file, and retries it while the disk is full, until `isOver` is true. */
+export function fileKeeper(
+  env: Env,
+  isOver: () => boolean,
+): (path: string, write: () => Promise<void>) => Promise<void> {
+  return async (path, write) => {
+    while (!isOver()) {
+      try {
+        return await write();
+      } catch (why) {
+        if (!isDiskFull(why)) throw why;
+        env.log.warn('a file waits for room on the disk', { path });
+      }
+      await pause(env, ROOM_CHECK_MS);
+    }
+  };
+}
+
+/** The key by which PM recognizes a node that was given an identity, but never got the answer. Made once. */
+export async function registrationKey(files: Files, random: Random): Promise<string> {
+  const existing = await readJson<{ readonly key: string }>(files, REGISTRATION_FILE);
+  if (existing !== undefined) return existing.key;
+  const key = Array.from({ length: 4 }, () => random.u32().toString(16).padStart(8, '0')).join('');
+  await writeJson(files, REGISTRATION_FILE, { key });
+  return key;
+}

@@ -1,0 +1,74 @@
+/**
+ * Restricts the votes of all replicas on a node whose data directory may have been rolled back (run-history.ts), until each has caught up with a
+ * leader (raft/vote-guard.ts). `rolled-back.json` exists for as long, so that a restart doesn't lift the restriction. An operator who accepts the
+ * risk deletes that file.
+ */
+import type { Env } from '../../runtime/env.js';
+import type { Files } from '../../storage/files.js';
+import type { NodeSlot } from '../node-slot.js';
+import { readJson, writeJson } from './json-files.js';
+
+export const ROLLED_BACK_FILE = 'rolled-back.json';
+
+type Replica = Pick<NodeSlot, 'raft' | 'leaderNodeId'>;
+
+const WAITING =
+  'may have been rolled back to an earlier state of its disk: until its replicas have caught up, they vote only when all other replicas are up';
+const TOO_LATE =
+  'was rolled back to an earlier state of its disk, and may have voted before a peer noticed: acknowledged writes may be lost. ' +
+  'Check your data, then restart the node to clear this warning';
+
+export class RollbackGuard {
+  /** The node's replicas; set when they are created. */
+  replicas: { readonly all: Iterable<Replica> } = { all: [] };
+  private isTooLate = false;
+  private writing: Promise<void> = Promise.resolve();
+
+  private constructor(
+    private readonly files: Files,
+    private readonly env: Pick<Env, 'log'>,
+    private isActive: boolean,
+  ) {}
+
+  static async read(files: Files, env: Pick<Env, 'log'>): Promise<RollbackGuard> {
+    const stored = await readJson<{ readonly evidence: string }>(files, ROLLED_BACK_FILE);
+    if (stored !== undefined) env.log.warn(`this node ${WAITING}`, stored);
+    return new RollbackGuard(files, env, stored !== undefined);
+  }
+
+  /** The rest of a sentence about this node, for `talus status`; empty if all is well. */
+  get warning(): string {
+    if (this.isTooLate) return TOO_LATE;
+    return this.isActive ? WAITING : '';
+  }
+
+  /** Takes effect at once, and resolves when it is durable. */
+  activate(evidence: string): Promise<void> {
+    const replicas = [...this.replicas.all];
+    this.isTooLate ||= !this.isActive && replicas.some(({ leaderNodeId }) => leaderNodeId !== 0);
+    this.isActive = true;
+    for (const replica of replicas) replica.raft.guardVote();
+    this.env.log.error(`this node ${this.warning}`, { evidence });
+    return this.write(() => writeJson(this.files, ROLLED_BACK_FILE, { evidence }));
+  }
+
+  /** Must be called for each replica that is opened or created: a new one may belong to a group that this node has forgotten. */
+  opened(replica: Replica): void {
+    if (this.isActive) replica.raft.guardVote();
+  }
+
+  /** Lifts the restriction if all replicas have caught up. Call it only while the node has the current topology. */
+  async releaseIfCaughtUp(): Promise<void> {
+    if (!this.isActive || [...this.replicas.all].some(({ raft }) => raft.isVoteGuarded)) return;
+    this.isActive = false;
+    this.env.log.info('all replicas have caught up after the rollback');
+    await this.write(() => this.files.remove(ROLLED_BACK_FILE));
+  }
+
+  private write(work: () => Promise<void>): Promise<void> {
+    this.writing = this.writing
+      .then(work)
+      .catch((why) => this.env.log.warn(`${ROLLED_BACK_FILE} could not be updated`, { why: String(why) }));
+    return this.writing;
+  }
+}

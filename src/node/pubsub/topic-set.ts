@@ -1,0 +1,65 @@
+/**
+ * The topics of a connection or a node. It finds those that a message is for: its channel by name, and every pattern that matches.
+ */
+
+import type { ChannelKind } from '../../commands/server/session.js';
+import { globMatches } from '../../commands/util/glob.js';
+import { isOfKind, kindOf, nameOf, type Topic } from './topic.js';
+
+export class Topics {
+  /** How many there are of each kind. */
+  readonly counts: Readonly<Record<ChannelKind, number>>;
+  private readonly sizes = { channel: 0, pattern: 0, shard: 0, prefix: 0 };
+  private readonly all = new Set<Topic>();
+  private readonly patterns = new Map<Topic, Buffer>();
+  /** Prefixes of keys. */
+  readonly prefixes = new Set<Topic>();
+
+  constructor() {
+    this.counts = this.sizes;
+  }
+
+  get size(): number {
+    return this.all.size;
+  }
+
+  add(topic: Topic): void {
+    const kind = kindOf(topic);
+    if (kind === undefined || this.all.has(topic)) return;
+    this.all.add(topic);
+    this.sizes[kind]++;
+    if (kind === 'pattern') this.patterns.set(topic, nameOf(topic));
+    if (kind === 'prefix') this.prefixes.add(topic);
+  }
+
+  delete(topic: Topic): void {
+    if (!this.all.delete(topic)) return;
+    this.sizes[kindOf(topic)!]--;
+    this.patterns.delete(topic);
+    this.prefixes.delete(topic);
+  }
+
+  has(topic: Topic): boolean {
+    return this.all.has(topic);
+  }
+
+  /** Includes topics that are added during the iteration. */
+  [Symbol.iterator](): IterableIterator<Topic> {
+    return this.all.values();
+  }
+
+  /** Patterns that match the topic of a message; none for a sharded channel. */
+  matching(topic: Topic): readonly Topic[] {
+    if (this.patterns.size === 0 || !isOfKind(topic, 'channel')) return NONE;
+    const name = nameOf(topic);
+    const found: Topic[] = [];
+    for (const [pattern, glob] of this.patterns) if (globMatches(glob, name)) found.push(pattern);
+    return found;
+  }
+
+  isAnyFor(topic: Topic): boolean {
+    return this.all.has(topic) || this.matching(topic).length > 0;
+  }
+}
+
+const NONE: readonly Topic[] = [];

@@ -1,0 +1,133 @@
+/**
+ * The Pub/Sub frames between nodes. A node sends its clients' topics on the request lane, and gets the messages for them on the reply lane of
+ * the same connection.
+ *
+ *   u8 80 | u8 kind | ...
+ *     topics    varint number | u8 1: the whole list begins anew | until the end: u8 1 added, 0 removed | bytes topic
+ *     heard     varint number: acknowledges all frames up to that one
+ *     message   varint id, 0: no count is wanted | bytes topic | bytes payload
+ *     question  varint id | until the end: bytes topic: how many listen to each?
+ *     counts    varint id | until the end: varint count, of clients that got the message, or listen to each topic
+ *     classes   varint atMs, when they were chosen | text letters: which key events are published (request lane)
+ *     stale     varint flags (1: for trackers of prefixes, else for readers of the keys; 2: all keys) | text session that changed
+ *               the keys | until the end: bytes key (reply lane)
+ *
+ * The first byte distinguishes these from forwarded requests (routing/wire.ts). Peers of feature level 1 don't know them, and are sent none.
+ */
+import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
+import type { Topic } from './topic.js';
+
+const TAG = 80;
+
+export interface TopicChange {
+  readonly topic: Topic;
+  readonly isAdded: boolean;
+}
+
+export type ChannelFrame =
+  | {
+      readonly kind: 'topics';
+      readonly number: number;
+      readonly isFirst: boolean;
+      readonly changes: readonly TopicChange[];
+    }
+  | { readonly kind: 'heard'; readonly number: number }
+  | { readonly kind: 'message'; readonly id: number; readonly topic: Topic; readonly payload: Buffer }
+  | { readonly kind: 'question'; readonly id: number; readonly topics: readonly Topic[] }
+  | { readonly kind: 'classes'; readonly atMs: number; readonly letters: string }
+  | {
+      readonly kind: 'stale';
+      /** Sent to subscribers of a prefix, not to connections that read the keys. */
+      readonly isFollowed: boolean;
+      readonly writer: string;
+      /** Changed keys; undefined: any may have changed. */
+      readonly names: readonly string[] | undefined;
+    }
+  | { readonly kind: 'counts'; readonly id: number; readonly counts: readonly number[] };
+
+/** Kinds in the order of their codes: append only. */
+const KINDS: readonly ChannelFrame['kind'][] = [
+  'topics',
+  'heard',
+  'message',
+  'question',
+  'counts',
+  'classes',
+  'stale',
+];
+
+export function isChannelFrame(bytes: Buffer): boolean {
+  return bytes[0] === TAG;
+}
+
+export function encodeChannelFrame(frame: ChannelFrame): Buffer {
+  const size = frame.kind === 'message' ? frame.topic.length + frame.payload.length + 32 : 64;
+  const out = new ByteWriter(size).u8(TAG).u8(KINDS.indexOf(frame.kind));
+  switch (frame.kind) {
+    case 'topics':
+      out.varint(frame.number).u8(frame.isFirst ? 1 : 0);
+      for (const { topic, isAdded } of frame.changes) putTopic(out.u8(isAdded ? 1 : 0), topic);
+      break;
+    case 'heard':
+      out.varint(frame.number);
+      break;
+    case 'message':
+      putTopic(out.varint(frame.id), frame.topic).bytes(frame.payload);
+      break;
+    case 'question':
+      out.varint(frame.id);
+      for (const topic of frame.topics) putTopic(out, topic);
+      break;
+    case 'stale':
+      out.varint((frame.isFollowed ? 1 : 0) + (frame.names === undefined ? 2 : 0)).text(frame.writer);
+      for (const name of frame.names ?? []) putTopic(out, name);
+      break;
+    case 'classes':
+      out.varint(frame.atMs).text(frame.letters);
+      break;
+    case 'counts':
+      out.varint(frame.id);
+      for (const count of frame.counts) out.varint(count);
+  }
+  return out.finish();
+}
+
+export function decodeChannelFrame(bytes: Buffer): ChannelFrame {
+  const input = new ByteReader(bytes, 1);
+  const kind = KINDS[input.u8()];
+  const number = input.varint();
+  switch (kind) {
+    case 'topics': {
+      const isFirst = input.u8() === 1;
+      const changes = untilEnd(input, () => ({ isAdded: input.u8() === 1, topic: input.latin1() }));
+      return { kind, number, isFirst, changes };
+    }
+    case 'heard':
+      return { kind, number };
+    case 'message':
+      return { kind, id: number, topic: input.latin1(), payload: input.bytes() };
+    case 'question':
+      return { kind, id: number, topics: untilEnd(input, () => input.latin1()) };
+    case 'stale': {
+      const writer = input.text();
+      const names = untilEnd(input, () => input.latin1());
+      return { kind, isFollowed: number % 2 === 1, writer, names: number >= 2 ? undefined : names };
+    }
+    case 'classes':
+      return { kind, atMs: number, letters: input.text() };
+    case 'counts':
+      return { kind, id: number, counts: untilEnd(input, () => input.varint()) };
+    default:
+      throw new FormatError('kind of a channel frame');
+  }
+}
+
+function putTopic(out: ByteWriter, topic: Topic): ByteWriter {
+  return out.varint(topic.length).characters(topic);
+}
+
+function untilEnd<T>(input: ByteReader, item: () => T): T[] {
+  const items: T[] = [];
+  while (input.remaining > 0) items.push(item());
+  return items;
+}

@@ -1,0 +1,30 @@
+/** Counts the acknowledged writes of async tables that were lost in slots led by this node, since its start: for INFO, metrics and the log. */
+import type { Log } from '../../runtime/env.js';
+import type { LostWriteCount } from '../../slot/async/lost-writes.js';
+import type { NodeSlot } from '../node-slot.js';
+
+export class CutFigures {
+  /** Replicas whose state went back to its last checkpoint. */
+  rollbacks = 0;
+  writes = 0;
+  keys = 0;
+  doubtfulWrites = 0;
+
+  constructor(private readonly log: Log) {}
+
+  readonly writesCut = ({ descriptor }: NodeSlot, count: LostWriteCount): void => {
+    const { groupId, tableId, slot } = descriptor;
+    const { writes, keys, doubtfulWrites } = count;
+    this.writes += writes;
+    this.keys += keys;
+    this.doubtfulWrites += doubtfulWrites;
+    const words = 'writes of an async table were cut: another leader had not got them';
+    this.log.warn(words, { groupId, tableId, slot, writes, keys, doubtfulWrites });
+  };
+
+  readonly rolledBack = ({ descriptor, appliedTo }: NodeSlot): void => {
+    const { groupId, tableId, slot } = descriptor;
+    this.rollbacks++;
+    this.log.info('a replica went back to its last checkpoint', { groupId, tableId, slot, ...appliedTo });
+  };
+}

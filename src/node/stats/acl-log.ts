@@ -1,0 +1,77 @@
+/**
+ * Refused logins and commands, for ACL LOG and INFO: the newest `acllog-max-len`. Names and keys are kept, passwords
+ * never get here.
+ */
+import type { DeniedAccess, DeniedAccesses } from '../../commands/server/node-admin.js';
+
+export interface AccessLogSettings {
+  readonly acllogMaxLen: number;
+}
+
+interface Entry extends DeniedAccess {
+  readonly id: number;
+  readonly firstAtMs: number;
+  lastAtMs: number;
+  count: number;
+  client: string;
+}
+
+/** A repetition within this time is counted in the existing entry, if that is among the newest LOOKED_AT. */
+const SAME_WITHIN_MS = 60_000;
+const LOOKED_AT = 10;
+const OBJECT_LENGTH_MAX = 1024;
+
+export class AccessLog implements DeniedAccesses {
+  /** Entries, the newest first. */
+  private entries: Entry[] = [];
+  private nextId = 0;
+  private readonly counts = { auth: 0, command: 0, key: 0, channel: 0 };
+
+  constructor(
+    private readonly settings: AccessLogSettings,
+    private readonly wallMs: () => number,
+  ) {}
+
+  newest(count: number): readonly Entry[] {
+    return this.entries.slice(0, Math.min(count, this.settings.acllogMaxLen));
+  }
+
+  reset(): void {
+    this.entries = [];
+  }
+
+  add(denied: DeniedAccess): void {
+    this.counts[denied.reason]++;
+    const nowMs = this.wallMs();
+    const object = denied.object.slice(0, OBJECT_LENGTH_MAX);
+    const same = this.entries.slice(0, LOOKED_AT).find((entry) => {
+      const isSame =
+        entry.reason === denied.reason && entry.context === denied.context && entry.object === object;
+      return isSame && entry.user === denied.user && nowMs - entry.lastAtMs <= SAME_WITHIN_MS;
+    });
+    const entry = same ?? {
+      ...denied,
+      object,
+      id: this.nextId++,
+      firstAtMs: nowMs,
+      lastAtMs: nowMs,
+      count: 0,
+    };
+    entry.count++;
+    entry.lastAtMs = nowMs;
+    entry.client = denied.client;
+    const others = this.entries.filter((one) => one !== same);
+    this.entries = [entry, ...others].slice(0, this.settings.acllogMaxLen);
+  }
+
+  /** Counts since the start, for INFO's Stats. */
+  get figures(): Readonly<Record<string, number>> {
+    const { auth, command, key, channel } = this.counts;
+    return {
+      acl_access_denied_auth: auth,
+      acl_access_denied_cmd: command,
+      acl_access_denied_key: key,
+      acl_access_denied_channel: channel,
+    };
+  }
+}

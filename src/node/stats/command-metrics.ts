@@ -1,0 +1,108 @@
+/**
+ * Prometheus metrics of clients' commands: how long each took, and the errors that were sent. CONFIG RESETSTAT doesn't reset them.
+ *
+ * The histogram's bounds are powers of two, in microseconds, like those of the counters (util/latency-histogram.ts). prom-client's own histogram isn't used:
+ * it must observe each call separately.
+ */
+import { Counter, type Metric, type Registry } from 'prom-client';
+import { LATENCY_PLACES, latencyAt } from '../../util/latency-histogram.js';
+import { CommandNews } from './command-deltas.js';
+import type { CommandStats } from './command-stats.js';
+
+/** Exponent of the lowest bound: the bounds go from 128 microseconds to 16 seconds. */
+const FIRST_POWER = 7;
+const LAST_POWER = 24;
+const BOUNDS = Array.from({ length: LAST_POWER - FIRST_POWER + 1 }, (_, at) => 2 ** (FIRST_POWER + at));
+
+interface Value {
+  readonly metricName: string;
+  readonly labels: Readonly<Record<string, string | number>>;
+  readonly value: number;
+}
+
+class CommandTimes {
+  readonly counts = new Float64Array(LATENCY_PLACES);
+  micros = 0;
+  calls = 0;
+  failed = 0;
+}
+
+/** `stats` is called when the metrics are first read. */
+export function commandMetrics(registry: Registry, stats: () => CommandStats): void {
+  const times = new Map<string, CommandTimes>();
+  const errors = new Map<string, number>();
+  let news: CommandNews | undefined;
+  const collectNews = (): void => {
+    news ??= new CommandNews(stats());
+    const { commands, errors: newErrors } = news.take();
+    for (const command of commands) add(times, command);
+    for (const { code, count } of newErrors) errors.set(code, (errors.get(code) ?? 0) + count);
+  };
+  const name = 'talus_command_seconds';
+  const histogram = {
+    ...{
+      name,
+      type: 'histogram',
+      help: 'Time from a request to its answer, by command, except blocking commands such as BLPOP',
+    },
+    get: () => {
+      collectNews();
+      const values = [...times].flatMap(([command, one]) => valuesOf(name, command, one));
+      return Promise.resolve({ ...histogram, values });
+    },
+  };
+  registry.registerMetric(histogram as unknown as Metric);
+  const counter = (
+    metric: string,
+    help: string,
+    label: string,
+    read: () => Iterable<readonly [string, number]>,
+  ): void => {
+    new Counter({
+      ...{ name: metric, help, labelNames: [label], registers: [registry] },
+      collect() {
+        collectNews();
+        this.reset();
+        for (const [value, count] of read()) this.inc({ [label]: value }, count);
+      },
+    });
+  };
+  counter('talus_commands_total', 'Commands answered, by command', 'command', () =>
+    [...times].map(([command, { calls }]) => [command, calls]),
+  );
+  counter('talus_commands_failed_total', 'Those of them that were refused or failed', 'command', () =>
+    [...times].map(([command, { failed }]) => [command, failed]),
+  );
+  counter('talus_errors_total', "Errors sent to clients, by the reply's first word", 'code', () => errors);
+}
+
+function add(
+  times: Map<string, CommandTimes>,
+  command: ReturnType<CommandNews['take']>['commands'][number],
+): void {
+  const one = times.get(command.name) ?? new CommandTimes();
+  times.set(command.name, one);
+  one.calls += command.calls;
+  one.failed += command.failed;
+  one.micros += command.micros;
+  // Pairs of numbers: a bucket of util/latency-histogram.ts, and how many calls it has.
+  for (let at = 0; at < command.latencies.length; at += 2)
+    one.counts[command.latencies[at]!]! += command.latencies[at + 1]!;
+}
+
+function valuesOf(name: string, command: string, { counts, micros }: CommandTimes): readonly Value[] {
+  const values: Value[] = [];
+  let below = 0;
+  let place = 0;
+  for (const bound of BOUNDS) {
+    for (; place < LATENCY_PLACES && latencyAt(place) < bound; place++) below += counts[place]!;
+    values.push({ metricName: `${name}_bucket`, labels: { command, le: bound / 1e6 }, value: below });
+  }
+  const all = counts.reduce((sum, count) => sum + count, 0);
+  return [
+    ...values,
+    { metricName: `${name}_bucket`, labels: { command, le: '+Inf' }, value: all },
+    { metricName: `${name}_sum`, labels: { command }, value: micros / 1e6 },
+    { metricName: `${name}_count`, labels: { command }, value: all },
+  ];
+}

@@ -1,0 +1,52 @@
+/**
+ * Calls that took `latency-monitor-threshold` or longer, for LATENCY: the longest of each class in each second, the newest `SPIKES_MAX`.
+ */
+import type { Spike, SpikeSeries, Spikes } from '../../commands/server/node-admin.js';
+
+const SPIKES_MAX = 160;
+
+export interface LatencySettings {
+  /** Milliseconds; 0: nothing is recorded. */
+  readonly latencyMonitorThreshold: number;
+}
+
+interface Series {
+  mostMs: number;
+  readonly spikes: Spike[];
+}
+
+export class LatencySpikes implements Spikes {
+  private readonly events = new Map<string, Series>();
+
+  constructor(
+    private readonly settings: LatencySettings,
+    private readonly wallMs: () => number,
+  ) {}
+
+  get thresholdMs(): number {
+    return this.settings.latencyMonitorThreshold;
+  }
+
+  series(): readonly SpikeSeries[] {
+    return [...this.events].map(([event, { mostMs, spikes }]) => ({ event, mostMs, spikes }));
+  }
+
+  reset(events: readonly string[] = [...this.events.keys()]): number {
+    return events.filter((event) => this.events.delete(event)).length;
+  }
+
+  /** Records a call if it was slow. `event`: one of a few classes. */
+  record(event: string, tookMs: number): void {
+    if (this.thresholdMs === 0 || tookMs < this.thresholdMs) return;
+    const ms = Math.round(tookMs);
+    const atSeconds = Math.floor(this.wallMs() / 1000);
+    const series = this.events.get(event) ?? { mostMs: 0, spikes: [] };
+    this.events.set(event, series);
+    series.mostMs = Math.max(series.mostMs, ms);
+    const { spikes } = series;
+    const last = spikes.at(-1);
+    if (last?.atSeconds !== atSeconds) spikes.push({ atSeconds, ms });
+    else if (last.ms < ms) spikes[spikes.length - 1] = { atSeconds, ms };
+    if (spikes.length > SPIKES_MAX) spikes.shift();
+  }
+}

@@ -1,0 +1,120 @@
+/**
+ * Sends trace spans to a collector, by OTLP over HTTP in JSON, which every OpenTelemetry collector, Jaeger and Tempo accept.
+ *
+ * When a collector is slow or can't be reached, only spans are lost: the queue is bounded, and is sent once a second.
+ */
+import type { Env } from '../../runtime/env.js';
+import type { Span, TracesWorld } from '../trace-sink.js';
+
+const EVERY_MS = 1000;
+const WAITING_MAX = 8192;
+const BATCH_SPANS_MAX = 2048;
+const ANSWER_MS_MAX = 5000;
+const NS_PER_MS = 1_000_000n;
+const TRACE_ID_BYTES = 16;
+/** OTLP's numbers for the kinds of spans. */
+const KINDS = { internal: 1, server: 2, client: 3 } as const;
+const STATUS_ERROR = 2;
+
+export interface SpanSettings {
+  readonly endpoint: string;
+  readonly perThousand: number;
+  readonly nodeName: string;
+}
+
+export class SpanSender implements TracesWorld {
+  private waiting: Span[] = [];
+  private isDue = false;
+  private dropped = 0;
+  /** The collector could not be reached at the last attempt; the log has said so once. */
+  private isAway = false;
+
+  constructor(
+    private readonly env: Pick<Env, 'after' | 'log'>,
+    private readonly settings: SpanSettings,
+    private readonly post = postJson,
+  ) {}
+
+  get perThousand(): number {
+    return this.settings.perThousand;
+  }
+
+  take(span: Span): void {
+    if (this.waiting.length >= WAITING_MAX) this.dropped++;
+    else this.waiting.push(span);
+    this.sendLater();
+  }
+
+  private sendLater(): void {
+    if (this.isDue) return;
+    this.isDue = true;
+    this.env.after(EVERY_MS, () => void this.send());
+  }
+
+  private async send(): Promise<void> {
+    const spans = this.waiting.splice(0, BATCH_SPANS_MAX);
+    try {
+      await this.post(this.settings.endpoint, bodyOf(spans, this.settings.nodeName));
+      if (this.isAway) this.env.log.info('traces reach their collector again', { dropped: this.dropped });
+      this.isAway = false;
+      this.dropped = 0;
+    } catch (why) {
+      this.dropped += spans.length;
+      if (!this.isAway) this.env.log.warn('traces are dropped: no collector', { why: reasonOf(why) });
+      this.isAway = true;
+    }
+    this.isDue = false;
+    if (this.waiting.length > 0) this.sendLater();
+  }
+}
+
+async function postJson(url: string, body: object): Promise<void> {
+  const response = await fetch(url, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify(body),
+    signal: AbortSignal.timeout(ANSWER_MS_MAX),
+  });
+  await response.arrayBuffer();
+  if (!response.ok) throw new Error(`it answers ${response.status}`);
+}
+
+function reasonOf(why: unknown): string {
+  const { message, cause } = why as Error;
+  return cause instanceof Error ? `${message}: ${cause.message}` : message;
+}
+
+function bodyOf(spans: readonly Span[], nodeName: string): object {
+  const resource = { attributes: attributesOf({ 'service.name': 'talus', 'service.instance.id': nodeName }) };
+  return {
+    resourceSpans: [{ resource, scopeSpans: [{ scope: { name: 'talus' }, spans: spans.map(spanOf) }] }],
+  };
+}
+
+function spanOf({ context, parent, name, kind, startMs, endMs, attributes, error }: Span): object {
+  return {
+    traceId: context.toString('hex', 0, TRACE_ID_BYTES),
+    spanId: context.toString('hex', TRACE_ID_BYTES),
+    ...(parent && { parentSpanId: parent.toString('hex', TRACE_ID_BYTES) }),
+    name,
+    kind: KINDS[kind],
+    startTimeUnixNano: nanoseconds(startMs),
+    endTimeUnixNano: nanoseconds(endMs),
+    attributes: attributesOf(
+      parent === undefined ? { 'db.system.name': 'redis', ...attributes } : attributes,
+    ),
+    ...(error !== undefined && { status: { code: STATUS_ERROR, message: error } }),
+  };
+}
+
+function attributesOf(values: Readonly<Record<string, string | number>>): readonly object[] {
+  return Object.entries(values).map(([key, value]) => {
+    return { key, value: typeof value === 'string' ? { stringValue: value } : { intValue: String(value) } };
+  });
+}
+
+/** Nanoseconds as text: a JavaScript number is not exact enough. */
+function nanoseconds(ms: number): string {
+  const whole = Math.floor(ms);
+  return String(BigInt(whole) * NS_PER_MS + BigInt(Math.round((ms - whole) * 1e6)));
+}

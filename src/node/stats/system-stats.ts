@@ -1,0 +1,35 @@
+/** Figures of this process from the operating system and V8, for INFO and the metrics. */
+import { arch, cpus, release, totalmem, type } from 'node:os';
+import { performance } from 'node:perf_hooks';
+import type { ProcessFigures } from './process-stats.js';
+
+type Own = Pick<
+  ProcessFigures,
+  'pid' | 'system' | 'memoryBytes' | 'memoryLimits' | 'heap' | 'loop' | 'cpu' | 'machineIdleMs'
+>;
+
+/** Must be called when the process begins. */
+export function ownProcess(): Own {
+  const startBytes = process.memoryUsage.rss();
+  return {
+    pid: process.pid,
+    system: `${type()} ${release()} ${arch()}`,
+    memoryBytes: () => process.memoryUsage.rss(),
+    memoryLimits: () => ({
+      systemBytes: totalmem(),
+      peakBytes: process.resourceUsage().maxRSS * 1024,
+      startBytes,
+    }),
+    heap: () => {
+      const { heapUsed, heapTotal, external } = process.memoryUsage();
+      return { allocatedBytes: heapUsed + external, activeBytes: heapTotal + external };
+    },
+    loop: () => ({
+      // Node.js counts the turns from 20.18 and 22.8 on.
+      turns: performance.nodeTiming.uvMetricsInfo?.loopCount ?? 0,
+      busyMs: performance.eventLoopUtilization().active,
+    }),
+    cpu: () => process.cpuUsage(),
+    machineIdleMs: () => cpus().reduce((sum, { times }) => sum + times.idle, 0),
+  };
+}

@@ -1,0 +1,150 @@
+/**
+ * The read-only engine under a unit's state: it fetches a table's rows from the leaders of their slots.
+ *
+ * A locked key's rows don't change until the unit releases it. The record of an unlocked key may be read too, so that the run goes on and shows
+ * what else it needs; that run's result is discarded. Pages of an unlocked key may vanish at any moment, and are never fetched.
+ */
+
+import type { Reply } from '../../resp/reply.js';
+import { keyWithoutState, nameOf, parseRecordKey } from '../../slot/model/key-encoding.js';
+import { generationOfPageKey } from '../../slot/model/page-keys.js';
+import { generationOf } from '../../slot/state/pool/cached-record.js';
+import { decodeRecord } from '../../slot/state/record-codec.js';
+import { isPageRow } from '../../slot/state/write-set.js';
+import type { Engine, EngineIterator } from '../../storage/engine/engine.js';
+import { grouped } from '../../util/group-by.js';
+import { sliced } from './chunk.js';
+
+export interface RemoteRowsHost {
+  /** `name`: the row's engine key without the state id. */
+  groupOf(name: Buffer): number;
+  isLocked(groupId: number, name: string): boolean;
+  /** Counts fetched bytes; throws when the unit exceeds its limit. */
+  sees(bytes: number): void;
+  /** Reads rows from the group's leader. `unit` holds the locks on their keys; undefined: the rows are records of unlocked keys. */
+  readRows(groupId: number, unit: string | undefined, rows: readonly Buffer[]): Promise<Reply>;
+}
+
+/** Keys must be locked before the run can go on. */
+export class LockFirst extends Error {}
+/** A slot's leader did not return the rows. */
+export class RowsUnknown extends Error {}
+
+/** Rows in one request. The slot can serve other clients between two requests. */
+const ASKED_AT_ONCE = 256;
+
+interface Missing {
+  readonly groupId: number;
+  readonly name: Buffer;
+}
+
+export class RemoteRowsEngine implements Engine {
+  private readonly unlocked = new Set<string>();
+  /** Generations of the unlocked keys, by which their pages are recognized. */
+  private readonly unlockedLives = new Set<string>();
+  private readonly kept = new Map<string, Buffer | undefined>();
+
+  constructor(
+    private readonly unit: string | undefined,
+    private readonly host: RemoteRowsHost,
+  ) {}
+
+  /** Caches a row that came with the reply to a lock. */
+  offer(name: Buffer, row: Buffer | undefined): void {
+    this.kept.set(nameOf(name), row);
+  }
+
+  /** Drops all cached rows, after the unit has released its locks. */
+  forget(): void {
+    this.kept.clear();
+    this.takeUnlocked();
+  }
+
+  /** Names of the keys that were read without a lock since the last call. */
+  takeUnlocked(): readonly string[] {
+    const names = [...this.unlocked];
+    this.unlocked.clear();
+    this.unlockedLives.clear();
+    return names;
+  }
+
+  async getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
+    const names = keys.map(keyWithoutState);
+    const locked: Missing[] = [];
+    const unlocked: Missing[] = [];
+    keys.forEach((key, i) => {
+      const name = names[i]!;
+      if (this.kept.has(nameOf(name))) return;
+      const groupId = this.host.groupOf(name);
+      (this.isLocked(groupId, key, name) ? locked : unlocked).push({ groupId, name });
+    });
+    const unlockedRows = new Map<string, Buffer | undefined>();
+    await Promise.all([
+      ...this.fetchAll(locked, this.unit, this.kept),
+      ...this.fetchAll(unlocked, undefined, unlockedRows),
+    ]);
+    for (const record of unlockedRows.values()) if (record !== undefined) this.sawUnlocked(record);
+    return names.map((name) => this.kept.get(nameOf(name)) ?? unlockedRows.get(nameOf(name)));
+  }
+
+  async get(key: Buffer): Promise<Buffer | undefined> {
+    return (await this.getMany([key]))[0];
+  }
+
+  write(): Promise<void> {
+    throw new Error("a unit's state is never written");
+  }
+
+  iterate(): EngineIterator {
+    throw new Error("a unit's state is never walked over");
+  }
+
+  async close(): Promise<void> {}
+
+  /** A page is fetched after its key's record, so it belongs to a locked key unless an unlocked record has named its generation. */
+  private isLocked(groupId: number, key: Buffer, name: Buffer): boolean {
+    if (isPageRow(name)) {
+      if (this.unlockedLives.has(generationOfPageKey(key).name)) throw new LockFirst();
+      return true;
+    }
+    const keyName = nameOf(parseRecordKey(key).key);
+    if (this.host.isLocked(groupId, keyName)) return true;
+    this.unlocked.add(keyName);
+    return false;
+  }
+
+  /** Sends one read to each slot, or several if many of its rows are missing. */
+  private fetchAll(
+    missing: readonly Missing[],
+    unit: string | undefined,
+    into: Map<string, Buffer | undefined>,
+  ): readonly Promise<void>[] {
+    return [...grouped(missing, ({ groupId }) => groupId)].flatMap(([groupId, rows]) => {
+      const names = rows.map(({ name }) => name);
+      return sliced(names, ASKED_AT_ONCE).map((slice) => this.fetch(groupId, unit, slice, into));
+    });
+  }
+
+  private async fetch(
+    groupId: number,
+    unit: string | undefined,
+    names: readonly Buffer[],
+    into: Map<string, Buffer | undefined>,
+  ): Promise<void> {
+    const reply = await this.host.readRows(groupId, unit, names);
+    if (reply.kind !== 'array') throw new RowsUnknown();
+    let seenBytes = 0;
+    names.forEach((name, i) => {
+      const row = reply.items[i];
+      const bytes = row?.kind === 'bulk' ? row.bytes : undefined;
+      seenBytes += bytes?.length ?? 0;
+      into.set(nameOf(name), bytes);
+    });
+    this.host.sees(seenBytes);
+  }
+
+  private sawUnlocked(record: Buffer): void {
+    const generation = generationOf(decodeRecord(record));
+    if (generation !== undefined) this.unlockedLives.add(generation.name);
+  }
+}

@@ -1,0 +1,140 @@
+/**
+ * The board below `/board/` of PM's HTTP port: the page's files, its views, and its actions.
+ *
+ *   GET  /board/, /board/*.js, *.css   the page, built into dist/board; open to all, as it holds no data
+ *   GET  /board/api/session            whether to log in first
+ *   POST /board/api/login, logout
+ *   GET  /board/api/<view>             JSON
+ *   POST /board/api/keys, value, do/*  JSON both ways
+ *
+ * A GET changes nothing. Other sites can neither read an answer, as no CORS header allows it, nor frame the page.
+ */
+import { readFileSync } from 'node:fs';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { join } from 'node:path';
+import { packageRoot } from '../../rpc/grpc/package-root.js';
+import type { Env } from '../../runtime/env.js';
+import { PmError } from '../errors.js';
+import { HttpError } from './admin-calls.js';
+import type { Board } from './dashboard.js';
+import type { Sessions } from './sessions.js';
+import type { Refusal } from './wire.js';
+
+const BODY_BYTES_MAX = 64 * 1024;
+const FILES: Readonly<Record<string, string>> = {
+  'index.html': 'text/html; charset=utf-8',
+  'board.js': 'text/javascript; charset=utf-8',
+  'board.css': 'text/css; charset=utf-8',
+  'licenses.txt': 'text/plain; charset=utf-8',
+};
+const HEADERS = {
+  'cache-control': 'no-store',
+  'content-security-policy':
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; form-action 'none'; base-uri 'none'; frame-ancestors 'none'",
+  'cross-origin-opener-policy': 'same-origin',
+  'cross-origin-resource-policy': 'same-origin',
+  'referrer-policy': 'no-referrer',
+  'x-content-type-options': 'nosniff',
+  'x-frame-options': 'DENY',
+};
+
+interface HttpResponse {
+  readonly status: number;
+  readonly type: string;
+  readonly body: string | Buffer;
+  readonly headers?: Readonly<Record<string, string>>;
+}
+
+export class BoardHttp {
+  private readonly files = new Map<string, Buffer>();
+
+  constructor(
+    private readonly board: Board,
+    private readonly sessions: Sessions,
+    private readonly env: Pick<Env, 'log'>,
+  ) {}
+
+  /** Handles the request if its path is the board's; returns false if not. */
+  take(request: IncomingMessage, response: ServerResponse): boolean {
+    const [pathname = '', query = ''] = (request.url ?? '/').split('?', 2);
+    if (pathname === '/' || pathname === '/board') {
+      send(response, { status: 302, type: 'text/plain', body: '', headers: { location: '/board/' } });
+      return true;
+    }
+    if (!pathname.startsWith('/board/')) return false;
+    void this.answer(request, pathname.slice('/board/'.length), query)
+      .catch((error: unknown) => this.refusal(error))
+      .then((answer) => send(response, answer));
+    return true;
+  }
+
+  private async answer(request: IncomingMessage, path: string, query: string): Promise<HttpResponse> {
+    const refusal = this.sessions.refusal(request);
+    if (refusal !== undefined) throw new HttpError(403, refusal);
+    const isGet = request.method === 'GET' || request.method === 'HEAD';
+    if (!path.startsWith('api/')) return this.file(path === '' ? 'index.html' : path);
+    const name = path.slice('api/'.length);
+    if (isGet && name === 'session') return json(this.sessions.view(request));
+    if (!isGet && name === 'login') return this.logIn(request, await bodyOf(request));
+    if (!isGet && name === 'logout')
+      return { ...json({}), headers: { 'set-cookie': this.sessions.logOut(request) } };
+    const session = this.sessions.of(request);
+    if (session === undefined) throw new HttpError(401, 'log in with the cluster token first');
+    if (isGet)
+      return { status: 200, type: 'application/json', body: await this.board.view(name, query, session) };
+    return json(await this.board.ask(name, await bodyOf(request), session));
+  }
+
+  private logIn(head: IncomingMessage, request: { readonly clusterToken?: unknown }): HttpResponse {
+    const cookie = this.sessions.logIn(head, String(request.clusterToken ?? ''));
+    if (cookie === undefined) throw new HttpError(401, 'this is not the cluster token');
+    return { ...json({}), headers: { 'set-cookie': cookie } };
+  }
+
+  private file(name: string): HttpResponse {
+    const type = Object.hasOwn(FILES, name) ? FILES[name] : undefined;
+    if (type === undefined) throw new HttpError(404, 'there is no such file');
+    let body = this.files.get(name);
+    if (body === undefined) {
+      body = readFileSync(join(packageRoot(), 'dist', 'board', name));
+      this.files.set(name, body);
+    }
+    return { status: 200, type, body };
+  }
+
+  private refusal(error: unknown): HttpResponse {
+    if (error instanceof HttpError) return json({ error: error.message }, error.status);
+    if (error instanceof PmError)
+      return json({ error: error.message }, error.code === 'NOT_FOUND' ? 404 : 503);
+    this.env.log.error('the board failed', { why: error instanceof Error ? error.stack : String(error) });
+    return json({ error: 'internal error, see the log of PM' }, 500);
+  }
+}
+
+function json(body: object | Refusal, status = 200): HttpResponse {
+  return { status, type: 'application/json', body: JSON.stringify(body) };
+}
+
+function send(response: ServerResponse, { status, type, body, headers }: HttpResponse): void {
+  const length = Buffer.byteLength(body);
+  response.writeHead(status, { ...HEADERS, 'content-type': type, 'content-length': length, ...headers });
+  response.end(body);
+}
+
+async function bodyOf(request: IncomingMessage): Promise<object> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  try {
+    for await (const chunk of request) {
+      bytes += (chunk as Buffer).length;
+      if (bytes > BODY_BYTES_MAX) break;
+      chunks.push(chunk as Buffer);
+    }
+    const body: unknown = JSON.parse(Buffer.concat(chunks).toString());
+    if (typeof body === 'object' && body !== null) return body;
+  } catch {
+    // The body ended early or is not JSON: both are refused below.
+  }
+  const isLarge = bytes > BODY_BYTES_MAX;
+  throw new HttpError(isLarge ? 413 : 400, `the request is ${isLarge ? 'too large' : 'no JSON object'}`);
+}

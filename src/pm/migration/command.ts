@@ -1,0 +1,141 @@
+/**
+ * `talus pm move` on real stores and sockets (steps.ts has its steps). Rejects with one sentence for the operator.
+ */
+import { accessSync, constants, existsSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import type { NodeInfo } from '../../cluster/topology.js';
+import type { AdminClientOptions } from '../../rpc/admin/admin-client.js';
+import { MoveClient, type Settings } from '../../rpc/admin/move-client.js';
+import { callFailure } from '../../rpc/grpc/grpc-client.js';
+import { isWildcard, managerAddress } from '../../rpc/placement/manager-addresses.js';
+import { hostPort } from '../../rpc/security/credentials.js';
+import { beginManagerAt, topologyAt } from '../../rpc/services/topology-service.js';
+import { refuseLiveOwner } from '../../runtime/directory-lock.js';
+import { type Env, silentLog } from '../../runtime/env.js';
+import { openProcessFolder } from '../../runtime/process.js';
+import { systemEnv } from '../../runtime/system-env.js';
+import type { PmConfig } from '../config.js';
+import { type MetadataStore, StoreError } from '../store.js';
+import { embeddedFolder, openStore } from '../stores/open.js';
+import { settingsOf } from './service.js';
+import { type MoveOptions, moveToNodes, moveToPm, type NewPm, type Nodes, type Outcome } from './steps.js';
+
+export interface Report extends Outcome {
+  /** Describes the new home to the operator. */
+  readonly description: string;
+  /** One line for each setting that differs between the old manager's configuration and the new one's. */
+  readonly differences: readonly string[];
+}
+
+/** What a dry run sees of a store that doesn't exist yet. */
+const NO_STORE: NewPm['store'] = {
+  list: async () => ({ revision: 0, records: [] }),
+  txn: () => Promise.reject(new StoreError('a dry run writes nothing', true)),
+};
+
+/** Moves the metadata into the nodes. `old` says how to reach the present manager. */
+export function moveIntoNodes(old: AdminClientOptions, dryRun: boolean): Promise<Report> {
+  const { security, env } = old;
+  const managerOf = (node: NodeInfo) => ({ ...old, addresses: [managerAddress(node)!] });
+  const peerPortOf = ({ host, peerPort }: NodeInfo): string => hostPort(host, peerPort);
+  const settings = new Map<string, Settings>();
+  const check = async (node: NodeInfo): Promise<void> => {
+    try {
+      await topologyAt(peerPortOf(node), security, env);
+      settings.set(node.name, await using(managerOf(node), (client) => client.getSettings()));
+    } catch (error) {
+      const ports = `${peerPortOf(node)} and ${managerAddress(node)}`;
+      throw new Error(
+        `nothing was changed: the command must reach ${node.name} at ${ports}: ${callFailure(error)}`,
+      );
+    }
+  };
+  const nodes: Nodes = {
+    check: async (all) => void (await Promise.all(all.map(check))),
+    sendTopology: (node, topology) => beginManagerAt(peerPortOf(node), topology, security, env),
+    arrive: (node, records) => using(managerOf(node), (client) => client.arrive(records)),
+  };
+  return using(old, async (client) => {
+    const before = await client.getSettings();
+    const outcome = await moveToNodes(client, nodes, { env, dryRun });
+    return { ...outcome, description: 'the nodes', differences: differences(before, settings) };
+  });
+}
+
+/** Moves the metadata to the PM process that `config` describes. With embedded metadata this runs on that PM's machine, before it starts. */
+export function moveToProcess(old: AdminClientOptions, config: PmConfig, dryRun: boolean): Promise<Report> {
+  const { metadata, dataDir, host, port, advertise } = config;
+  const address = advertise ?? (isWildcard(host) || port === 0 ? '' : hostPort(host, port));
+  const isEmbedded = metadata === 'embedded';
+  const description = `a PM process with ${isEmbedded ? `data-dir ${resolve(dataDir)}` : metadata}`;
+  return using(old, async (client) => {
+    const before = await client.getSettings();
+    const report = async (store: NewPm['store'], options: MoveOptions): Promise<Report> => {
+      const outcome = await moveToPm(client, { store, description, address }, options);
+      const after = new Map([['the new PM', settingsOf(config)]]);
+      return { ...outcome, description, differences: differences(before, after) };
+    };
+    // Opening a store creates it. So the checks run without one first: a dry run or a refused move leaves no folder behind.
+    if (isEmbedded && !existsSync(embeddedFolder(config))) {
+      refuseUnwritable(dataDir);
+      await refuseLiveOwner(dataDir);
+      const checked = await report(NO_STORE, { env: old.env, dryRun: true });
+      if (dryRun) return checked;
+    }
+    return withStore(config, (store, env) => report(store, { env, dryRun }));
+  });
+}
+
+async function withStore<T>(
+  config: PmConfig,
+  use: (store: MetadataStore, env: Env) => Promise<T>,
+): Promise<T> {
+  // With etcd the folder isn't needed, and the old PM may still use it.
+  const isEmbedded = config.metadata === 'embedded';
+  const folder = isEmbedded ? await openProcessFolder({ ...config, process: 'pm' }) : undefined;
+  const env = systemEnv(folder?.log ?? silentLog);
+  try {
+    const store = await openStore(config, env);
+    return await use(store, env)
+      .catch((error: unknown) => {
+        throw error instanceof StoreError ? new Error(store.trouble ?? error.message) : error;
+      })
+      .finally(() => store.close());
+  } finally {
+    await folder?.close();
+  }
+}
+
+/** Throws if the folder can't be written or, where it doesn't exist, can't be created. */
+function refuseUnwritable(dataDir: string): void {
+  let nearest = resolve(dataDir);
+  while (!existsSync(nearest)) nearest = dirname(nearest);
+  try {
+    // The slash makes the check fail for a file.
+    accessSync(`${nearest}/`, constants.W_OK);
+  } catch (error) {
+    throw new Error(`data-dir ${dataDir} cannot be written: ${(error as NodeJS.ErrnoException).code}`);
+  }
+}
+
+async function using<T>(options: AdminClientOptions, use: (client: MoveClient) => Promise<T>): Promise<T> {
+  const client = new MoveClient(options);
+  try {
+    return await use(client);
+  } finally {
+    client.close();
+  }
+}
+
+/** `after`: the settings of each new manager, by its name. */
+export function differences(before: Settings, after: ReadonlyMap<string, Settings>): readonly string[] {
+  const shown = (value: string | undefined): string => value || 'not set';
+  return Object.entries(before).flatMap(([key, value]) => {
+    const others = [...after].filter(([, settings]) => settings[key] !== value);
+    const values = [...new Set(others.map(([, settings]) => settings[key]))];
+    return values.map((other) => {
+      const names = others.filter(([, settings]) => settings[key] === other).map(([name]) => name);
+      return `${key}: ${shown(value)} until now, ${shown(other)} on ${names.sort().join(', ')}`;
+    });
+  });
+}

@@ -1,0 +1,64 @@
+/**
+ * What a manager does for `talus pm move` (steps.ts): in the old home it sets the `left` mark; in the nodes it writes the moved metadata into the slot
+ * that is reserved for it.
+ */
+import { isManagerTable } from '../../cluster/manager-table.js';
+import type { LeaveRequest, Records } from '../../rpc/admin/move-client.js';
+import type { Catalog } from '../catalog.js';
+import { PmError } from '../errors.js';
+import { decodeState, type State, stateWrites } from '../model.js';
+import type { NewestMetadata } from '../stale-metadata-guard.js';
+import { type MetadataStore, StoreError } from '../store.js';
+import type { PlacementView } from '../tables.js';
+import { fill } from './destination.js';
+import { departureToNodes, departureToPm } from './finalize-source.js';
+
+export class Home {
+  constructor(
+    private readonly store: MetadataStore,
+    private readonly catalog: Catalog,
+    private readonly metadata: Pick<NewestMetadata, 'check'>,
+    private readonly viewOf: (state: State) => PlacementView,
+  ) {}
+
+  /**
+   * Marks this home as left, and resolves with its metadata. Changes nothing in a dry run, if the mark is set already, or if a move into the nodes is
+   * asked for and the metadata is there already.
+   */
+  async leave({ toPm, dryRun }: LeaveRequest): Promise<Records> {
+    const { stored } = this.catalog;
+    if (stored?.cluster.move?.kind === 'left') return recordsOf(stored);
+    if (toPm?.moveId === '') throw new PmError('INVALID_ARGUMENT', 'move_id: expected that of the new home');
+    await this.metadata.check();
+    const after = await this.catalog.commit((state) => {
+      const change = toPm === null ? departureToNodes(state, this.viewOf(state)) : departureToPm(state, toPm);
+      return dryRun ? undefined : change;
+    });
+    return recordsOf(after);
+  }
+
+  async arrive(records: Records): Promise<void> {
+    const left = stateOf(records);
+    if (left.cluster.move?.kind !== 'left')
+      throw new PmError('INVALID_ARGUMENT', 'records: expected metadata that has left its home');
+    const { state } = this.catalog;
+    if (state !== undefined && state.cluster.epoch > left.cluster.epoch && !state.tables.some(isManagerTable))
+      throw new PmError('FAILED_PRECONDITION', 'the metadata has left the nodes again: ask its present PM');
+    await fill(this.store, left).catch((error: unknown) => {
+      throw error instanceof StoreError ? new PmError('UNAVAILABLE', error.message) : error;
+    });
+  }
+}
+
+export function recordsOf(state: State): Records {
+  const records = stateWrites(state).flatMap((write) =>
+    write.kind === 'put' ? [{ key: write.key, value: write.value }] : [],
+  );
+  return { records };
+}
+
+export function stateOf({ records }: Records): State {
+  const state = decodeState(records.map((record) => ({ ...record, revision: 0 })));
+  if (state === undefined) throw new PmError('INVALID_ARGUMENT', "records: expected the cluster's record");
+  return state;
+}

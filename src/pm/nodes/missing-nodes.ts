@@ -1,0 +1,42 @@
+/**
+ * Sends PM's address to nodes of this cluster that have no session here: after PM was moved, or recovered on another machine, their configuration
+ * names the old address. A node that has a session with another PM keeps it, unless that PM's metadata is older.
+ */
+import { latestAtEachAddress } from '../../cluster/addresses.js';
+import type { NodeInfo } from '../../cluster/topology.js';
+import type { Env } from '../../runtime/env.js';
+import type { ClusterRecord, State } from '../model.js';
+import type { NodeRegistry } from './registry.js';
+
+/** A node is sent the address once it has been missing for this long, and again at this interval. */
+const REST_MS = 5000;
+const NODES_AT_ONCE = 16;
+
+export class MissingNodes {
+  private readonly dueMs = new Map<number, number>();
+
+  constructor(
+    private readonly env: Pick<Env, 'monotonicMs'>,
+    private readonly nodeRegistry: Pick<NodeRegistry, 'isAlive'>,
+    /** Sends the address to one node. Rejects if the node can't be reached. */
+    private readonly sendAddress: (node: NodeInfo, cluster: ClusterRecord) => Promise<void>,
+  ) {}
+
+  /** Called by each tick; `state` is undefined while this PM doesn't lead. */
+  tick(state: State | undefined): void {
+    if (state === undefined) return this.dueMs.clear();
+    const nowMs = this.env.monotonicMs();
+    const missing = latestAtEachAddress(state.nodes).filter(
+      ({ nodeId }) => !this.nodeRegistry.isAlive(nodeId),
+    );
+    const ids = new Set(missing.map(({ nodeId }) => nodeId));
+    for (const nodeId of this.dueMs.keys()) if (!ids.has(nodeId)) this.dueMs.delete(nodeId);
+    for (const nodeId of ids) if (!this.dueMs.has(nodeId)) this.dueMs.set(nodeId, nowMs + REST_MS);
+    const due = missing.filter(({ nodeId }) => this.dueMs.get(nodeId)! <= nowMs).slice(0, NODES_AT_ONCE);
+    for (const node of due) {
+      this.dueMs.set(node.nodeId, nowMs + REST_MS);
+      // The call fails when the node is down or of an earlier version.
+      void this.sendAddress(node, state.cluster).catch(() => {});
+    }
+  }
+}

@@ -1,0 +1,17 @@
+/** The command that status and error messages recommend when a table has lost the majority of its replicas permanently. It matches docs/operations.md. Pure. */
+import { MANAGER_TABLE } from '../../cluster/manager-table.js';
+import type { NodeInfo } from '../../cluster/topology.js';
+import { hostPort } from '../../rpc/security/credentials.js';
+
+export function recoveryCommand(
+  table: string,
+  nodes: readonly NodeInfo[],
+  view: { isAlive(nodeId: number): boolean },
+): string {
+  if (table !== MANAGER_TABLE) return `talus slot recover ${table} --unsafe`;
+  const survivor = nodes.find(({ nodeId }) => view.isAlive(nodeId));
+  const from = survivor === undefined ? '<host:peer-port>' : hostPort(survivor.host, survivor.peerPort);
+  const lost = new Set(nodes.filter(({ nodeId }) => !view.isAlive(nodeId)).map(({ name }) => name));
+  const without = lost.size === 0 ? '' : ` --without ${[...lost].join(',')}`;
+  return `before any other recovery, run talus pm recover --in-nodes --from-nodes ${from}${without}`;
+}

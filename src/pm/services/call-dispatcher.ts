@@ -1,0 +1,143 @@
+/**
+ * What every unary call goes through: it is admitted, then forwarded to the leading PM or answered here; errors become statuses.
+ *
+ *   not admitted          UNAUTHENTICATED
+ *   another PM leads      the call is passed on, once; a read falls back to what this PM knows when the leader is unreachable
+ *   a PmError             its status and sentence
+ *   anything else         INTERNAL, and the log
+ */
+import {
+  type handleUnaryCall,
+  Metadata,
+  type ServiceDefinition,
+  type ServiceError,
+  status,
+} from '@grpc/grpc-js';
+import { callFailure, GrpcClient } from '../../rpc/grpc/grpc-client.js';
+import { LEADER_ADDRESS } from '../../rpc/placement/placement-wire.js';
+import type { Security } from '../../rpc/security/credentials.js';
+import type { Env, Timer } from '../../runtime/env.js';
+import { PmError } from '../errors.js';
+
+export interface CallsOptions {
+  readonly service: ServiceDefinition;
+  readonly security: Security;
+  readonly env: Env;
+  readonly tokenRequired: boolean;
+  /** Address of the leading PM, if it is another one. */
+  otherLeader(): string | undefined;
+}
+
+export interface CallKind {
+  /** Changes nothing: may be answered from memory when the leader cannot be asked. */
+  readonly isRead: boolean;
+  /** Asks about this process, so it is never forwarded. */
+  readonly isOwn?: true;
+}
+
+export const READ: CallKind = { isRead: true };
+export const OWN: CallKind = { isRead: true, isOwn: true };
+export const WRITE: CallKind = { isRead: false };
+
+/** Marks a forwarded call: two PMs that take each other for the leader would send it back and forth. */
+const FORWARDED = 'talus-forwarded';
+/** Longer than the longest wait of any handler. */
+const FORWARD_TIMEOUT_MS = 9000;
+/** How long a forwarded call is still awaited after its PM has lost leadership. If that machine lost power, the call would hang for many seconds. */
+const DEPOSED_MS = 300;
+const LEADER_POLL_MS = 100;
+
+export class Calls {
+  private readonly channels = new Map<string, GrpcClient>();
+
+  constructor(private readonly options: CallsOptions) {}
+
+  unary<Request extends object, Response>(
+    method: string,
+    kind: CallKind,
+    answer: (request: Request) => Promise<Response> | Response,
+  ): handleUnaryCall<Request, Response> {
+    return (call, callback) => {
+      this.run(method, kind, answer, call.request, call.metadata).then(
+        (response) => callback(null, response),
+        (error: unknown) => callback(this.failure(method, error)),
+      );
+    };
+  }
+
+  close(): void {
+    for (const channel of this.channels.values()) channel.close();
+    this.channels.clear();
+  }
+
+  /** The gRPC status for an error. Its metadata has the leading PM's address if the error names one. */
+  failure(method: string, error: unknown): { code: number; details: string; metadata?: Metadata } {
+    if (error instanceof PmError) {
+      const metadata = new Metadata();
+      if (error.leaderAddress !== undefined) metadata.set(LEADER_ADDRESS, error.leaderAddress);
+      return { code: error.grpcStatus, details: error.message, metadata };
+    }
+    if (isServiceError(error)) return { code: error.code, details: callFailure(error) };
+    const stack = error instanceof Error ? error.stack : undefined;
+    this.options.env.log.error('call failed', { method, error: String(error), stack });
+    return { code: status.INTERNAL, details: 'internal error, see the log of PM' };
+  }
+
+  admit(metadata: Metadata): void {
+    if (!this.options.tokenRequired || this.options.security.admits(metadata)) return;
+    throw new PmError('UNAUTHENTICATED', 'the cluster token is missing or wrong (authorization: Bearer ...)');
+  }
+
+  private async run<Request extends object, Response>(
+    method: string,
+    kind: CallKind,
+    answer: (request: Request) => Promise<Response> | Response,
+    request: Request,
+    metadata: Metadata,
+  ): Promise<Response> {
+    this.admit(metadata);
+    const leader = this.options.otherLeader();
+    if (leader === undefined || kind.isOwn || metadata.get(FORWARDED).length > 0) return answer(request);
+    try {
+      return await this.forward<Response>(leader, method, request);
+    } catch (error) {
+      const isAway = isServiceError(error) ? error.code === status.UNAVAILABLE : error instanceof PmError;
+      if (!kind.isRead || !isAway) throw error;
+      return answer(request);
+    }
+  }
+
+  private forward<Response>(leader: string, method: string, request: object): Promise<Response> {
+    const { service, security, env } = this.options;
+    let channel = this.channels.get(leader);
+    if (channel === undefined) {
+      // Leaders change seldom, so only the present one's channel is kept.
+      this.close();
+      channel = new GrpcClient(service, leader, security);
+      this.channels.set(leader, channel);
+    }
+    const deadlineMs = env.wallMs() + FORWARD_TIMEOUT_MS;
+    return this.whileLeading(leader, channel.unary(method, request, deadlineMs, { [FORWARDED]: '1' }));
+  }
+
+  /** Waits for a forwarded call, but rejects `DEPOSED_MS` after the PM that it went to has lost leadership. */
+  private whileLeading<Response>(leader: string, call: Promise<Response>): Promise<Response> {
+    const { env } = this.options;
+    let timer: Timer | undefined;
+    const deposed = new Promise<never>((_resolve, reject) => {
+      const why = `outcome unknown, the change may have happened: the PM at ${leader} has not answered, and leads no more`;
+      const poll = (): void => {
+        timer =
+          this.options.otherLeader() === leader
+            ? env.after(LEADER_POLL_MS, poll)
+            : env.after(DEPOSED_MS, () => reject(new PmError('UNAVAILABLE', why)));
+      };
+      poll();
+    });
+    return Promise.race([call, deposed]).finally(() => timer?.cancel());
+  }
+}
+
+function isServiceError(error: unknown): error is ServiceError {
+  return error instanceof Error && 'code' in error && typeof error.code === 'number' && 'metadata' in error;
+}

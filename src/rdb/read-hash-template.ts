@@ -1,0 +1,67 @@
+/**
+ * Hashes as Redis 8.10 writes them when many have the same fields: the names stand apart from the values.
+ *
+ *   template in a file   number | n | n names
+ *   names in a value     0, a listpack of them, or 1 | n | n names
+ *
+ *   29   names | listpack: a number without meaning here, values          30   listpack: template, values
+ *   31   names | values                                                   32   template | values
+ */
+import { readListpack } from './compact-encodings.js';
+import { type Input, MalformedValue } from './input.js';
+import { readLength, readString } from './strings.js';
+import type { Field } from './value.js';
+
+/** Names of fields by the template's number. */
+export type Templates = Map<number, readonly Buffer[]>;
+
+export function readTemplate(input: Input, templates: Templates): void {
+  const number = readLength(input);
+  templates.set(number, readNames(input));
+}
+
+type ReadHash = (input: Input, templates: Templates) => readonly Field[];
+
+export const TEMPLATE_HASHES: ReadonlyMap<number, ReadHash> = new Map<number, ReadHash>([
+  [29, (input) => joined(readOwnNames(input), readPacked(input).slice(1))],
+  [
+    30,
+    (input, templates) => {
+      const [number, ...values] = readPacked(input);
+      return joined(namesOf(templates, Number(number)), values);
+    },
+  ],
+  [31, (input) => withValues(input, readOwnNames(input))],
+  [32, (input, templates) => withValues(input, namesOf(templates, readLength(input)))],
+]);
+
+function readPacked(input: Input): readonly Buffer[] {
+  return input.inside(readString(input), readListpack);
+}
+
+function readNames(input: Input): readonly Buffer[] {
+  const names: Buffer[] = [];
+  for (let left = readLength(input); left > 0; left--) names.push(readString(input));
+  return names;
+}
+
+function readOwnNames(input: Input): readonly Buffer[] {
+  const form = readLength(input);
+  if (form > 1) throw new MalformedValue(`names of fields in the unknown form ${form}`);
+  return form === 0 ? readPacked(input) : readNames(input);
+}
+
+function namesOf(templates: Templates, number: number): readonly Buffer[] {
+  const names = templates.get(number);
+  if (names === undefined) throw new MalformedValue(`names of fields that stand nowhere (${number})`);
+  return names;
+}
+
+function withValues(input: Input, names: readonly Buffer[]): readonly Field[] {
+  return names.map((key) => ({ key, value: readString(input) }));
+}
+
+function joined(names: readonly Buffer[], values: readonly Buffer[]): readonly Field[] {
+  if (names.length !== values.length) throw new MalformedValue('not as many values as fields');
+  return names.map((key, at) => ({ key, value: values[at]! }));
+}

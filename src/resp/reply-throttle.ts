@@ -1,0 +1,66 @@
+/**
+ * Counts what a server still has to write to all of its clients, and holds back requests that may add much to it.
+ *
+ * Ten clients that ask for a collection of a million elements at once would take ten times its size in memory. So while much is held,
+ * further requests of that kind wait, but not for long: a client that doesn't read must not hold up the others. Requests that have
+ * waited too long enter one in each turn of the event loop, because hundreds of them may have arrived together.
+ */
+
+import type { Env } from '../runtime/env.js';
+import { invariant } from '../util/assert.js';
+
+/** Encoded bytes. As objects small elements take ten times as much. */
+const HELD_BYTES_MAX = 33_554_432;
+const WAIT_MS_MAX = 1000;
+
+export class HeldReplies {
+  private bytes = 0;
+  private readonly waiting = new Set<() => void>();
+  /** The waiting requests whose time is up, oldest first. */
+  private readonly overdue = new Set<() => void>();
+  private isResting = false;
+
+  constructor(
+    private readonly after: Env['after'],
+    private readonly bytesMax = HELD_BYTES_MAX,
+  ) {}
+
+  changed(byBytes: number): void {
+    this.bytes += byBytes;
+    invariant(this.bytes >= 0, 'more bytes of replies left than were held', { bytes: this.bytes, byBytes });
+    if (byBytes < 0 && this.waiting.size > 0 && this.bytes < this.bytesMax) this.letOneIn();
+  }
+
+  /** True when the request may run now. False: `run` is called when it may. */
+  admit(run: () => void): boolean {
+    if (this.waiting.size === 0 && this.bytes < this.bytesMax) return true;
+    const enter = (): void => {
+      if (!this.waiting.delete(enter)) return;
+      this.overdue.delete(enter);
+      timer.cancel();
+      run();
+    };
+    const timer = this.after(WAIT_MS_MAX, () => {
+      this.overdue.add(enter);
+      this.letOverdueIn();
+    });
+    this.waiting.add(enter);
+    return false;
+  }
+
+  private letOverdueIn(): void {
+    const [enter] = this.overdue;
+    if (this.isResting || enter === undefined) return;
+    this.isResting = true;
+    enter();
+    // A timer without a delay could still run in this turn.
+    this.after(1, () => {
+      this.isResting = false;
+      this.letOverdueIn();
+    });
+  }
+
+  private letOneIn(): void {
+    for (const enter of this.waiting) return enter();
+  }
+}

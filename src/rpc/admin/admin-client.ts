@@ -1,0 +1,259 @@
+/**
+ * A client of the admin API for the command line and tests. Several PMs may be named; one that can't be connected to is skipped. A call that may have
+ * reached a PM is never repeated by itself.
+ */
+
+import { status as grpcStatus, type ServiceDefinition } from '@grpc/grpc-js';
+import type { Env } from '../../runtime/env.js';
+import { pushAll } from '../../util/lists.js';
+import { callFailure, GrpcClient } from '../grpc/grpc-client.js';
+import type { Security } from '../security/credentials.js';
+import {
+  type AdminActivity,
+  type AdminCluster,
+  type AdminNode,
+  type AdminOperation,
+  type AdminSlot,
+  type AdminTable,
+  adminService,
+  type ChangedNode,
+  type CreateTableRequest,
+  type ListSlotsResponse,
+  type MergeSlotRequest,
+  type MoveSlotRequest,
+  type RebalanceResponse,
+  type RecoverSlotRequest,
+  type RecoverSlotResponse,
+  type ReplaceNodeRequest,
+  type ReplaceNodeResponse,
+  type SetTablePasswordRequest,
+  type SetTableSlotsRequest,
+  type SplitSlotRequest,
+  type TransferLeaderRequest,
+  type TransferLeaderResponse,
+  type UpdateTableRequest,
+} from './admin-wire.js';
+import type { VerifyResponse } from './verify-wire.js';
+
+export interface AdminClientOptions {
+  /** `host:port` of each PM. */
+  readonly addresses: readonly string[];
+  readonly security: Security;
+  readonly env: Env;
+  readonly timeoutMs?: number;
+}
+
+/** `code` is the name of a gRPC status. */
+export class AdminError extends Error {
+  override readonly name = 'AdminError';
+
+  constructor(
+    readonly code: string,
+    message: string,
+  ) {
+    super(message);
+  }
+}
+
+/** Slots of a page, with some 200 bytes each. */
+const PAGE_SLOTS = 2000;
+
+const CONNECT_FAILURE =
+  /ECONNREFUSED|No connection established|Name resolution failed|EHOSTUNREACH|ENETUNREACH/;
+
+/** Calls one service at the first PM that can be connected to. */
+export class PmClient {
+  private readonly clients: readonly GrpcClient[];
+
+  constructor(
+    service: ServiceDefinition,
+    private readonly options: AdminClientOptions,
+  ) {
+    this.clients = options.addresses.map((address) => new GrpcClient(service, address, options.security));
+  }
+
+  close(): void {
+    for (const client of this.clients) client.close();
+  }
+
+  protected call<Response>(method: string, request: object): Promise<Response> {
+    const { env, timeoutMs = 10_000 } = this.options;
+    return this.atFirstReachable((client) => client.unary(method, request, env.wallMs() + timeoutMs));
+  }
+
+  /** Calls a method that streams its responses. There is no deadline. */
+  protected async *stream<Response>(method: string, request: object): AsyncGenerator<Response> {
+    const { responses, first } = await this.atFirstReachable(async (client) => {
+      const responses = client.stream<Response>(method, request)[Symbol.asyncIterator]();
+      return { responses, first: await responses.next() };
+    });
+    try {
+      for (let next = first; !next.done; next = await responses.next()) yield next.value;
+    } catch (error) {
+      throw adminError(error);
+    } finally {
+      await responses.return?.();
+    }
+  }
+
+  private async atFirstReachable<Result>(call: (client: GrpcClient) => Promise<Result>): Promise<Result> {
+    const { addresses } = this.options;
+    let last: AdminError | undefined;
+    for (const [index, client] of this.clients.entries()) {
+      try {
+        return await call(client);
+      } catch (error) {
+        if (!isConnectFailure(error)) throw adminError(error);
+        const tls = tlsTrouble(callFailure(error));
+        const tried = addresses.slice(0, index + 1).join(', ');
+        last = new AdminError(
+          'UNAVAILABLE',
+          tls === undefined ? `no PM answers at ${tried}` : `the PM at ${addresses[index]} ${tls}`,
+        );
+      }
+    }
+    throw last ?? new AdminError('INVALID_ARGUMENT', 'no PM address given');
+  }
+}
+
+export class AdminClient extends PmClient {
+  constructor(options: AdminClientOptions) {
+    super(adminService(), options);
+  }
+
+  /** The cluster with all slots, however many: those of large tables are read in pages. */
+  async getCluster(): Promise<AdminCluster> {
+    const cluster = await this.call<AdminCluster>('GetCluster', { slotsMax: PAGE_SLOTS });
+    const tables: AdminTable[] = [];
+    for (const table of cluster.tables) {
+      const isWhole = table.slotList.length === table.slots;
+      tables.push(isWhole ? table : { ...table, slotList: await this.listSlots(table.name) });
+    }
+    return { ...cluster, tables };
+  }
+
+  async listNodes(): Promise<readonly AdminNode[]> {
+    return (await this.call<{ nodes: readonly AdminNode[] }>('ListNodes', {})).nodes;
+  }
+
+  async listTables(): Promise<readonly AdminTable[]> {
+    return (await this.call<{ tables: readonly AdminTable[] }>('ListTables', {})).tables;
+  }
+
+  async createTable(request: Partial<CreateTableRequest> & { readonly name: string }): Promise<AdminTable> {
+    return (await this.call<{ table: AdminTable }>('CreateTable', request)).table;
+  }
+
+  async updateTable(request: UpdateTableRequest): Promise<AdminTable> {
+    return (await this.call<{ table: AdminTable }>('UpdateTable', request)).table;
+  }
+
+  async setTablePassword(request: SetTablePasswordRequest): Promise<AdminTable> {
+    return (await this.call<{ table: AdminTable }>('SetTablePassword', request)).table;
+  }
+
+  async dropUser(name: string): Promise<void> {
+    await this.call('DropUser', { name });
+  }
+
+  async dropTable(name: string): Promise<void> {
+    await this.call('DropTable', { name });
+  }
+
+  async listSlots(table: string): Promise<readonly AdminSlot[]> {
+    const slots: AdminSlot[] = [];
+    for (let pageToken = ''; ; ) {
+      const request = { table, pageSize: PAGE_SLOTS, pageToken };
+      const page = await this.call<ListSlotsResponse>('ListSlots', request);
+      pushAll(slots, page.slots);
+      if (!page.nextPageToken) return slots;
+      pageToken = page.nextPageToken;
+    }
+  }
+
+  replaceNode(request: ReplaceNodeRequest): Promise<ReplaceNodeResponse> {
+    return this.call('ReplaceNode', request);
+  }
+
+  removeNode(node: string): Promise<ChangedNode> {
+    return this.call('RemoveNode', { node });
+  }
+
+  async drainNode(node: string): Promise<AdminOperation> {
+    return (await this.call<{ operation: AdminOperation }>('DrainNode', { node })).operation;
+  }
+
+  activateNode(node: string): Promise<ChangedNode> {
+    return this.call('ActivateNode', { node });
+  }
+
+  async moveSlot(request: MoveSlotRequest): Promise<AdminOperation> {
+    return (await this.call<{ operation: AdminOperation }>('MoveSlot', request)).operation;
+  }
+
+  async splitSlot(request: SplitSlotRequest): Promise<AdminOperation> {
+    return (await this.call<{ operation: AdminOperation }>('SplitSlot', request)).operation;
+  }
+
+  async mergeSlot(request: MergeSlotRequest): Promise<AdminOperation> {
+    return (await this.call<{ operation: AdminOperation }>('MergeSlot', request)).operation;
+  }
+
+  async setTableSlots(request: SetTableSlotsRequest): Promise<AdminOperation> {
+    return (await this.call<{ operation: AdminOperation }>('SetTableSlots', request)).operation;
+  }
+
+  rebalance(request: { readonly dryRun: boolean }): Promise<RebalanceResponse> {
+    return this.call('Rebalance', request);
+  }
+
+  async listOperations(): Promise<readonly AdminOperation[]> {
+    return (await this.call<{ operations: readonly AdminOperation[] }>('ListOperations', {})).operations;
+  }
+
+  async cancelOperation(id: number): Promise<AdminOperation> {
+    return (await this.call<{ operation: AdminOperation }>('CancelOperation', { id })).operation;
+  }
+
+  recoverSlot(request: RecoverSlotRequest): Promise<RecoverSlotResponse> {
+    return this.call('RecoverSlot', request);
+  }
+
+  /** Compares the replicas of a table, or with an empty name those of all tables. */
+  verify(table: string): AsyncIterable<VerifyResponse> {
+    return this.stream('Verify', { table });
+  }
+
+  getActivity(rowsMax = 0): Promise<AdminActivity> {
+    return this.call('GetActivity', { rowsMax });
+  }
+
+  transferLeader(request: TransferLeaderRequest): Promise<TransferLeaderResponse> {
+    return this.call('TransferLeader', request);
+  }
+}
+
+/** Whether the call was never sent: then nothing has happened. */
+function isConnectFailure(error: unknown): boolean {
+  const isUnavailable = error instanceof Error && 'code' in error && error.code === grpcStatus.UNAVAILABLE;
+  return isUnavailable && CONNECT_FAILURE.test(callFailure(error));
+}
+
+/** Advice for a connection failure that looks like a TLS mismatch; undefined for other failures. */
+function tlsTrouble(failure: string): string | undefined {
+  const files = '--tls-cert-file, --tls-key-file and --tls-ca-file';
+  if (/wrong version number/.test(failure)) return `speaks without TLS: leave out ${files}`;
+  if (/certificate|altnames/i.test(failure))
+    return `and this command don't trust each other: look at ${files}`;
+  // The connection ended before anything was received.
+  return /Failed to connect|ECONNRESET|socket hang up/.test(failure)
+    ? `may want TLS: name ${files}`
+    : undefined;
+}
+
+function adminError(error: unknown): AdminError {
+  const code = error instanceof Error && 'code' in error && typeof error.code === 'number' ? error.code : 2;
+  const isOld = code === grpcStatus.UNIMPLEMENTED;
+  const message = isOld ? "PM is of an earlier version, which can't do this: upgrade it" : callFailure(error);
+  return new AdminError(grpcStatus[code] ?? 'UNKNOWN', message);
+}

@@ -1,0 +1,143 @@
+/**
+ * Resolves host names for gRPC channels, and remembers the last addresses of each name.
+ *
+ * A resolver whose first DNS server is dead needs five seconds for every lookup, longer than our connect deadlines. grpc-js resolves again for each
+ * channel, and we open a new channel for each attempt, so no attempt would ever succeed. Here a lookup outlives the channel that started it, and a
+ * name that was resolved once never waits long again. Callers with a deadline await `hostNames.resolve` before they start it.
+ */
+import { lookup } from 'node:dns/promises';
+import { isIP } from 'node:net';
+import { experimental, Metadata, status } from '@grpc/grpc-js';
+import { type Env, silentLog } from '../../runtime/env.js';
+import { systemEnv } from '../../runtime/system-env.js';
+
+/** How long a name with known addresses waits for a new lookup: a healthy resolver answers in time, so a changed address is used at once. */
+const REFRESH_WAIT_MS = 200;
+/** Addresses are used without a new lookup for this long, which covers all channels of one attempt. */
+const FRESH_MS = 500;
+const NAMES_MAX = 4096;
+
+interface Name {
+  addresses: readonly string[] | undefined;
+  resolvedAtMs: number;
+  /** The one lookup in flight. `brief` settles with it, or after `REFRESH_WAIT_MS`. */
+  pending: { readonly full: Promise<readonly string[]>; readonly brief: Promise<unknown> } | undefined;
+}
+
+export class HostNames {
+  private readonly names = new Map<string, Name>();
+
+  constructor(
+    private readonly env: Pick<Env, 'after' | 'monotonicMs'>,
+    private readonly lookUp: (host: string) => Promise<readonly string[]>,
+  ) {}
+
+  /** Rejects only if the lookup fails and the name has never been resolved. */
+  async resolve(host: string): Promise<readonly string[]> {
+    const name = this.entry(host);
+    const isFresh = this.env.monotonicMs() - name.resolvedAtMs < FRESH_MS;
+    if (name.addresses !== undefined && isFresh) return name.addresses;
+    name.pending ??= this.refresh(host, name);
+    if (name.addresses === undefined) return name.pending.full;
+    await name.pending.brief;
+    return name.addresses;
+  }
+
+  private refresh(host: string, name: Name): NonNullable<Name['pending']> {
+    const full = this.lookUp(host)
+      .then((addresses) => {
+        name.addresses = addresses;
+        name.resolvedAtMs = this.env.monotonicMs();
+        return addresses;
+      })
+      .finally(() => {
+        name.pending = undefined;
+      });
+    const brief = new Promise<void>((resolve) => {
+      const timer = this.env.after(REFRESH_WAIT_MS, resolve);
+      const end = (): void => {
+        timer.cancel();
+        resolve();
+      };
+      full.then(end, end);
+    });
+    return { full, brief };
+  }
+
+  private entry(host: string): Name {
+    let name = this.names.get(host);
+    if (name === undefined) {
+      if (this.names.size >= NAMES_MAX) this.names.delete(this.names.keys().next().value!);
+      name = { addresses: undefined, resolvedAtMs: Number.NEGATIVE_INFINITY, pending: undefined };
+      this.names.set(host, name);
+    }
+    return name;
+  }
+}
+
+/** The cache of this process, which all its channels share. */
+export const hostNames = new HostNames(systemEnv(silentLog), async (host) =>
+  (await lookup(host, { all: true })).map(({ address }) => address),
+);
+
+/** The host of `host:port` if it is a name; undefined if it is an IP address. */
+export function hostNameIn(address: string): string | undefined {
+  const parts = experimental.splitHostPort(address);
+  return parts?.port === undefined || isIP(parts.host) !== 0 ? undefined : parts.host;
+}
+
+const SCHEME = 'talus-host';
+
+/** The gRPC target for `host:port`. A name stays the channel's authority, so TLS still checks the certificate against it. */
+export function grpcTarget(address: string): string {
+  return hostNameIn(address) === undefined ? address : `${SCHEME}:${address}`;
+}
+
+class CachingResolver implements experimental.Resolver {
+  /** Incremented by `destroy`, which discards the lookup in flight. grpc-js may use the resolver again afterwards. */
+  private generation = 0;
+  private isResolving = false;
+
+  constructor(
+    private readonly target: experimental.GrpcUri,
+    private readonly listener: experimental.ResolverListener,
+  ) {}
+
+  static getDefaultAuthority(target: experimental.GrpcUri): string {
+    return target.path;
+  }
+
+  updateResolution(): void {
+    if (this.isResolving) return;
+    this.isResolving = true;
+    const { generation } = this;
+    const { host, port } = experimental.splitHostPort(this.target.path)!;
+    const report = (result: Parameters<experimental.ResolverListener>[0]): void => {
+      if (generation !== this.generation) return;
+      // Cleared last: the listener may ask for another resolution, which would return the same addresses in an endless loop.
+      this.listener(result, {}, null, '');
+      this.isResolving = false;
+    };
+    hostNames.resolve(host).then(
+      (addresses) =>
+        report(
+          experimental.statusOrFromValue(
+            addresses.map((one) => ({ addresses: [{ host: one, port: port! }] })),
+          ),
+        ),
+      (why: Error) => {
+        const details = `cannot resolve ${host}: ${why.message}`;
+        report(
+          experimental.statusOrFromError({ code: status.UNAVAILABLE, details, metadata: new Metadata() }),
+        );
+      },
+    );
+  }
+
+  destroy(): void {
+    this.generation++;
+    this.isResolving = false;
+  }
+}
+
+experimental.registerResolver(SCHEME, CachingResolver);

@@ -1,0 +1,355 @@
+/**
+ * The node's side of its session with PM: registers, keeps a session up, reports, and receives changes. It never gives up: PM may be unreachable for
+ * any time, and the node runs on meanwhile.
+ *
+ * One attempt: register (which also gives PM changed addresses), then open the session; up from the first topology on. Several addresses are tried in
+ * turn; a PM that does not lead names the one that does, which is tried at once. Back-off doubles, with jitter, up to a bound, and is reset when a
+ * session comes up.
+ *
+ * Reports are coalesced: at most one is on its way, and of those that come meanwhile only the newest is sent, reduced to what has changed.
+ */
+import { type ClientDuplexStream, type ServiceDefinition, status } from '@grpc/grpc-js';
+import type { Activity } from '../../cluster/activity.js';
+import { FEATURE_LEVEL } from '../../cluster/features.js';
+import type {
+  Boot,
+  NodeReport,
+  PlacementClient,
+  PlacementHandlers,
+  Topology,
+  UserChange,
+} from '../../cluster/topology.js';
+import { withChange } from '../../cluster/topology-change.js';
+import type { Env, Timer } from '../../runtime/env.js';
+import { small } from '../../util/bytes.js';
+import { hostNameIn, hostNames } from '../grpc/dns-cache.js';
+import { callFailure, failureHeader, GrpcClient } from '../grpc/grpc-client.js';
+import type { Security } from '../security/credentials.js';
+import {
+  type ChangeUserRequest,
+  type ChangeUserResponse,
+  encodeReport,
+  LEADER_ADDRESS,
+  type OpenDatabaseRequest,
+  placementService,
+  type RegisterRequest,
+  type RegisterResponse,
+  type SessionRequest,
+  type SessionResponse,
+} from './placement-wire.js';
+import { ReportedReplicas } from './report-delta.js';
+import { decodeTopologyChange } from './topology-change-wire.js';
+import { decodeTopology, encodeUser, type NodeAddress } from './topology-wire.js';
+
+export interface PlacementClientOptions {
+  /** `host:port` of each PM. */
+  readonly addresses: readonly string[];
+  /** Further addresses that the node has learnt. */
+  readonly learnt?: () => readonly string[];
+  /** Address of the leading PM, as far as the node knows: tried before the others, but not twice in a row. */
+  readonly leading?: () => string | undefined;
+  /** The manager in this process, if it also listens on loopback. That keeps working when the machine loses its address. */
+  readonly ownManager?: { readonly address: string; readonly loopback: string };
+  readonly security: Security;
+  readonly env: Env;
+  /** Random, 16 to 128 characters, on the node's disk already: the same key gets the same identity. */
+  readonly registrationKey: string;
+  /** The identity that an earlier registration gave. */
+  readonly identity?: { readonly clusterId: string; readonly nodeId: number };
+  readonly address: NodeAddress;
+  /** The data folder's last start; it is on disk already. */
+  readonly boot?: Boot;
+  /** Called when PM knows a later start of this node: the folder is an older copy, and the node must stop. */
+  readonly outdated?: (why: string) => void;
+  /** The node's activity since the last call, so it is called only when a report is really sent. Undefined: nothing to report. */
+  readonly activity?: () => Activity | undefined;
+  /** The warning for operators about a rollback of this node's disk; empty if nothing. */
+  readonly rollbackWarning?: () => string;
+}
+
+type Session = ClientDuplexStream<SessionRequest, SessionResponse>;
+
+const CALL_TIMEOUT_MS = 5000;
+const FIRST_TOPOLOGY_TIMEOUT_MS = 10_000;
+const BACKOFF_FIRST_MS = 100;
+const BACKOFF_MAX_MS = 5000;
+/** The back-off bound of an unregistered node with several addresses: in a new cluster only one of them can register it, and clients wait for that. */
+const NEW_NODE_BACKOFF_MAX_MS = 400;
+/** How long the manager of a silent node is avoided: longer than an election. Not for ever, since only the node's peer port may be unreachable. */
+const AVOIDED_MS = 5000;
+
+export class GrpcPlacementClient implements PlacementClient {
+  private readonly service: ServiceDefinition = placementService();
+  trouble = '';
+  private handlers: PlacementHandlers | undefined;
+  private identity: { readonly clusterId: string; readonly nodeId: number } | undefined;
+  private channel: GrpcClient | undefined;
+  private session: Session | undefined;
+  private isUp = false;
+  private closed = false;
+  private nextAddress = 0;
+  /** Address of the PM that is asked now. */
+  private address = '';
+  /** Address that a PM has sent last. */
+  private movedTo: string | undefined;
+  private hint: string | undefined;
+  /** Managers whose nodes have gone silent, and until when they are not asked. */
+  private readonly avoidedUntilMs = new Map<string, number>();
+  private backoffMs = BACKOFF_FIRST_MS;
+  private timer: Timer | undefined;
+  private newestReport: NodeReport | undefined;
+  private reportOnItsWay = false;
+  private reported = new ReportedReplicas();
+  /** The newest topology of this session. */
+  private topology: Topology | undefined;
+
+  constructor(private readonly options: PlacementClientOptions) {
+    this.identity = options.identity;
+  }
+
+  get sessionAddress(): string | undefined {
+    if (!this.isUp) return undefined;
+    const { ownManager } = this.options;
+    return this.address === ownManager?.loopback ? ownManager.address : this.address;
+  }
+
+  start(handlers: PlacementHandlers): void {
+    this.handlers = handlers;
+    this.timer = this.options.env.after(0, () => void this.attempt());
+  }
+
+  report(report: NodeReport): void {
+    this.newestReport = report;
+    this.sendReport();
+  }
+
+  async openDatabase(number: number): Promise<void> {
+    const request: OpenDatabaseRequest = { number };
+    await this.call('OpenDatabase', request);
+  }
+
+  async changeUser({ name, before, after }: UserChange): Promise<{ epoch: number; isDone: boolean }> {
+    const request: ChangeUserRequest = {
+      name,
+      ...(before && { before: encodeUser(before) }),
+      ...(after && { after: encodeUser(after) }),
+    };
+    const { epoch, done } = await this.call<ChangeUserResponse>('ChangeUser', request);
+    return { epoch: small(epoch), isDone: done };
+  }
+
+  /**
+   * Takes the address that the leading PM has sent, with the epoch of its metadata. It is tried next, and then in turn with the configured ones.
+   * A session with a PM that has older metadata is ended: that PM has missed a move or a recovery.
+   */
+  follow(address: string, epoch = 0): void {
+    if (this.closed || (this.isUp && (address === this.sessionAddress || epoch <= this.topology!.epoch)))
+      return;
+    if (this.movedTo !== address) this.options.env.log.info('PM says where it is', { address });
+    this.movedTo = address;
+    if (this.isUp) this.fail(this.address, new Error(`the PM at ${address} has newer metadata`));
+    if (this.channel !== undefined) return;
+    this.hint = address;
+    this.retryLater(0);
+  }
+
+  /**
+   * Ends the session with a manager whose node has gone silent, and avoids it for a while. A machine without power closes no connection: the session
+   * would linger for many seconds, while the next leading manager waits for this node's report.
+   */
+  carrierChanged(address: string, isGone: boolean): void {
+    if (!isGone) return void this.avoidedUntilMs.delete(address);
+    const nowMs = this.options.env.monotonicMs();
+    for (const [other, untilMs] of this.avoidedUntilMs)
+      if (untilMs <= nowMs) this.avoidedUntilMs.delete(other);
+    this.avoidedUntilMs.set(address, nowMs + AVOIDED_MS);
+    if (this.channel !== undefined && this.address === address)
+      this.fail(address, new Error('its node is silent'));
+  }
+
+  private async call<Response>(method: string, request: object): Promise<Response> {
+    const { channel, isUp, options } = this;
+    if (channel === undefined || !isUp) throw new Error('no placement manager can be reached');
+    try {
+      return await channel.unary<Response>(method, request, options.env.wallMs() + CALL_TIMEOUT_MS);
+    } catch (error) {
+      throw new Error(callFailure(error));
+    }
+  }
+
+  async close(): Promise<void> {
+    this.closed = true;
+    this.timer?.cancel();
+    this.session?.end();
+    this.drop();
+  }
+
+  private async attempt(): Promise<void> {
+    const address = this.pickAddress();
+    this.address = address;
+    const channel = new GrpcClient(this.service, address, this.options.security);
+    this.channel = channel;
+    try {
+      // A slow resolver must not use up the deadline of the call.
+      const name = hostNameIn(address);
+      if (name !== undefined) await hostNames.resolve(name);
+      if (this.channel !== channel) return;
+      await this.register(channel);
+      if (!this.closed && this.channel === channel) this.openSession(channel, address);
+    } catch (error) {
+      if (this.channel === channel) this.fail(address, error);
+    }
+  }
+
+  /** The next address to try: the leader that was named, once; else the next of the list. */
+  private pickAddress(): string {
+    const { hint } = this;
+    this.hint = undefined;
+    const { movedTo, options } = this;
+    const isAsked = (address: string): boolean =>
+      (this.avoidedUntilMs.get(address) ?? 0) <= options.env.monotonicMs();
+    if (hint !== undefined && isAsked(hint)) return hint;
+    const leading = options.leading?.();
+    if (leading !== undefined && leading !== this.address && isAsked(leading)) return leading;
+    const moved = movedTo === undefined ? [] : [movedTo];
+    const own = options.ownManager === undefined ? [] : [options.ownManager.loopback];
+    const all = [...new Set([...(options.learnt?.() ?? []), ...options.addresses, ...moved, ...own])];
+    const addresses = all.some(isAsked) ? all.filter(isAsked) : all;
+    return addresses[this.nextAddress++ % addresses.length]!;
+  }
+
+  private async register(channel: GrpcClient): Promise<void> {
+    const { registrationKey, address, boot, env } = this.options;
+    const request: RegisterRequest = {
+      registrationKey,
+      nodeId: this.identity?.nodeId ?? 0,
+      clusterId: this.identity?.clusterId ?? '',
+      address,
+      ...(boot && { boot }),
+      featureLevel: FEATURE_LEVEL,
+      ...(this.identity === undefined && { pmAddresses: this.options.addresses }),
+    };
+    const deadlineMs = env.wallMs() + CALL_TIMEOUT_MS;
+    const given = await channel.unary<RegisterResponse>('Register', request, deadlineMs);
+    if (this.closed) return;
+    const identity = { clusterId: given.clusterId, nodeId: small(given.nodeId) };
+    if (this.identity === undefined) await this.handlers!.onRegistered(identity);
+    this.identity = identity;
+  }
+
+  private openSession(channel: GrpcClient, address: string): void {
+    const session = channel.duplex<SessionRequest, SessionResponse>('Session');
+    this.session = session;
+    this.reportOnItsWay = false;
+    this.reported = new ReportedReplicas();
+    this.topology = undefined;
+    const isCurrent = (): boolean => this.session === session;
+    session.on('data', (message: SessionResponse) => {
+      if (!isCurrent()) return;
+      if (this.isOfOurs(message)) this.take(message);
+      else this.fail(address, new Error('PM sent a change of a topology that was not sent before'));
+    });
+    session.on('error', (error) => {
+      if (isCurrent()) this.fail(address, error);
+    });
+    session.on('end', () => {
+      if (isCurrent()) this.fail(address, new Error('PM ended the session'));
+    });
+    const { registrationKey } = this.options;
+    session.write({ hello: { ...this.identity!, registrationKey, takesChanges: true } });
+    this.timer = this.options.env.after(FIRST_TOPOLOGY_TIMEOUT_MS, () => {
+      if (isCurrent() && !this.isUp) this.fail(address, new Error('no topology came'));
+    });
+  }
+
+  private take(message: SessionResponse): void {
+    const topology = this.topologyOf(message);
+    if (topology) {
+      this.topology = topology;
+      this.handlers!.onTopology(topology);
+      this.goUp();
+    }
+    if (message.notice) this.handlers!.onNotice?.(message.notice.text);
+    if (message.transfers) this.handlers!.onTransfers(message.transfers.orders);
+  }
+
+  /**
+   * Whether the message's change, if any, applies to this session's topology. Only a faulty PM sends one that doesn't; a new session then fetches the
+   * whole.
+   */
+  private isOfOurs({ change }: SessionResponse): boolean {
+    return !change || change.fromEpoch === this.topology?.epoch;
+  }
+
+  private topologyOf({ topology, change }: SessionResponse): Topology | undefined {
+    if (topology) return decodeTopology(topology);
+    return change && this.topology && withChange(this.topology, decodeTopologyChange(change));
+  }
+
+  private goUp(): void {
+    if (this.isUp || this.closed) return;
+    this.isUp = true;
+    this.backoffMs = BACKOFF_FIRST_MS;
+    this.trouble = '';
+    this.timer?.cancel();
+    this.handlers!.onUp();
+    this.sendReport();
+  }
+
+  private sendReport(): void {
+    const { session, newestReport } = this;
+    if (!this.isUp || !session || !newestReport || this.reportOnItsWay) return;
+    this.newestReport = undefined;
+    this.reportOnItsWay = true;
+    const activity = this.options.activity?.();
+    const { certificateEndsMs } = this.options.security;
+    const report = encodeReport(this.reported.newsOf(newestReport), activity, certificateEndsMs);
+    const rollbackWarning = this.options.rollbackWarning?.() ?? '';
+    session.write({ report: { ...report, rollbackWarning } }, () => {
+      if (this.session !== session) return;
+      this.reportOnItsWay = false;
+      this.sendReport();
+    });
+  }
+
+  private fail(address: string, error: unknown): void {
+    const why = `${address}: ${callFailure(error)}`;
+    const wasUp = this.isUp;
+    // After a move the old PM may name its own address, if the new PM is to use the same one. Ignore that hint, and back off.
+    const named = failureHeader(error, LEADER_ADDRESS);
+    this.hint = named === address ? undefined : named;
+    this.drop();
+    if (this.closed) return;
+    if (isDataLoss(error)) this.options.outdated?.(why);
+    if (wasUp) this.handlers!.onDown(why);
+    // The same reason is logged once.
+    if (why !== this.trouble) this.options.env.log.warn('no session with PM', { why });
+    this.trouble = why;
+    this.retryLater(this.hint === undefined ? 1 : 0);
+  }
+
+  /** A named leader is tried soon, but never in a tight loop: two PMs may each name the other. */
+  private retryLater(backOff: 0 | 1): void {
+    const { env, addresses } = this.options;
+    const delayMs = backOff === 0 ? BACKOFF_FIRST_MS : this.backoffMs * (0.5 + env.random.float() / 2);
+    const isSearching = this.identity === undefined && addresses.length > 1;
+    const maxMs = isSearching ? NEW_NODE_BACKOFF_MAX_MS : BACKOFF_MAX_MS;
+    if (backOff === 1) this.backoffMs = Math.min(this.backoffMs * 2, maxMs);
+    this.timer?.cancel();
+    this.timer = env.after(delayMs, () => void this.attempt());
+  }
+
+  private drop(): void {
+    const { session, channel } = this;
+    this.session = undefined;
+    this.channel = undefined;
+    this.isUp = false;
+    session?.on('error', () => {});
+    session?.cancel();
+    channel?.close();
+  }
+}
+
+function isDataLoss(error: unknown): boolean {
+  return error instanceof Error && 'code' in error && error.code === status.DATA_LOSS;
+}

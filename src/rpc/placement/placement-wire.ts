@@ -1,0 +1,184 @@
+/**
+ * The placement service's messages as proto-loader gives and takes them, and the conversion of nodes' reports to and from the types of
+ * cluster/topology.ts. The topology itself: topology-wire.ts.
+ */
+import type { ServiceDefinition } from '@grpc/grpc-js';
+import type { Activity } from '../../cluster/activity.js';
+import type {
+  Boot,
+  DamagedMember,
+  ReplicaReport,
+  ReportedConfiguration,
+  TransferOrder,
+} from '../../cluster/topology.js';
+import { packed, unpacked } from '../../util/bytes.js';
+import { packageVersion } from '../grpc/package-root.js';
+import { loadProto, type PackageDefinition, serviceDefinition } from '../grpc/proto.js';
+import type { ReportNews } from './report-delta.js';
+import type { WireTopologyChange } from './topology-change-wire.js';
+import { type NodeAddress, plainMember, type WireTopology, type WireUser } from './topology-wire.js';
+
+/** Field in the trailing metadata of a refused session: the leading PM's address. */
+export const LEADER_ADDRESS = 'leader-address';
+
+export interface RegisterRequest {
+  readonly registrationKey: string;
+  readonly nodeId: number;
+  readonly clusterId: string;
+  readonly address: NodeAddress | null;
+  readonly boot?: Boot | null;
+  readonly featureLevel: number;
+  readonly pmAddresses?: readonly string[];
+}
+
+export interface RegisterResponse {
+  readonly clusterId: string;
+  readonly nodeId: number;
+}
+
+export interface GetMembershipResponse {
+  readonly clusterId: string;
+}
+
+export interface OpenDatabaseRequest {
+  readonly number: number;
+}
+
+export interface OpenDatabaseResponse {
+  readonly epoch: number;
+}
+
+export interface ChangeUserRequest {
+  readonly name: string;
+  readonly before?: WireUser | null;
+  readonly after?: WireUser | null;
+}
+
+export interface ChangeUserResponse {
+  readonly epoch: number;
+  readonly done: boolean;
+}
+
+export interface Hello {
+  readonly clusterId: string;
+  readonly nodeId: number;
+  readonly registrationKey: string;
+  /** The node understands `SessionResponse.change`. */
+  readonly takesChanges: boolean;
+}
+
+/** One of the fields is set. */
+export interface SessionRequest {
+  readonly hello?: Hello;
+  readonly report?: WireReport;
+}
+
+export interface SessionResponse {
+  readonly topology?: WireTopology;
+  readonly change?: WireTopologyChange;
+  readonly transfers?: { readonly orders: readonly TransferOrder[] };
+  readonly notice?: { readonly text: string };
+}
+
+export type WireRole = `REPLICA_ROLE_${'UNSPECIFIED' | Uppercase<ReplicaReport['role']>}`;
+
+export interface WireReport extends Omit<ReportNews, 'replicas'> {
+  readonly replicas: readonly WireReplica[];
+  readonly damaged: readonly DamagedMember[];
+  /** Missing when the node has reported it a moment ago, or is of an earlier version. */
+  readonly activity?: Activity | null;
+  readonly rollbackWarning?: string;
+}
+
+interface WireReplica extends Omit<ReplicaReport, 'role' | 'configuration' | 'cutAt'> {
+  readonly cutAt?: Buffer;
+  readonly role: WireRole;
+  readonly configuration?: ReportedConfiguration | null;
+}
+
+export function loadPlacementProto(): PackageDefinition {
+  return loadProto('talus/placement/v1/placement.proto');
+}
+
+export function placementService(): ServiceDefinition {
+  return serviceDefinition(loadPlacementProto(), 'talus.placement.v1.PlacementService');
+}
+
+export function encodeReport(
+  report: ReportNews,
+  activity?: Activity,
+  certificateEndsMs?: number,
+): WireReport {
+  return {
+    ...report,
+    version: packageVersion(),
+    ...(certificateEndsMs !== undefined && { certificateEndsMs }),
+    ...(activity && { activity }),
+    damaged: report.damaged ?? [],
+    replicas: report.replicas.map(({ cutAt, bytes, ...replica }) => ({
+      ...replica,
+      role: encodeRole(replica.role),
+      // On the wire 0 means "not measured", so an empty slot reports 1 byte: otherwise PM would wait for its size for ever.
+      ...(bytes !== undefined && { bytes: Math.max(1, bytes) }),
+      ...(cutAt !== undefined && { cutAt: unpacked(cutAt) }),
+    })),
+  };
+}
+
+export function decodeReport(report: WireReport): ReportNews {
+  return {
+    nodeId: report.nodeId,
+    epoch: report.epoch,
+    pid: report.pid,
+    replicas: report.replicas.map(decodeReplica),
+    goneGroupIds: report.goneGroupIds,
+    ...(report.health && { health: report.health }),
+    ...(report.version && { version: report.version }),
+    ...(report.certificateEndsMs && { certificateEndsMs: report.certificateEndsMs }),
+    ...(report.damaged.length > 0 && { damaged: report.damaged.map(plainDamaged) }),
+    ...(report.mismatches?.length && { mismatches: report.mismatches }),
+  };
+}
+
+function plainDamaged({ groupId, incarnation, why }: DamagedMember): DamagedMember {
+  return { groupId, incarnation, why };
+}
+
+function decodeReplica(wire: WireReplica): ReplicaReport {
+  const { configuration, bytes, keysOf, cutAt, lastTerm, ...rest } = wire;
+  const role = decodeRole(rest.role);
+  const measured = {
+    ...(bytes && { bytes }),
+    ...(keysOf && { keysOf }),
+    ...(cutAt && cutAt.length > 0 && { cutAt: packed(cutAt) }),
+    ...(lastTerm && { lastTerm }),
+  };
+  const replica = { ...rest, ...measured };
+  if (!configuration) return { ...replica, role };
+  const { voters, learners, joint, votersOutgoing = [] } = configuration;
+  const members = { voters: voters.map(plainMember), learners: learners.map(plainMember), joint };
+  const outgoing = votersOutgoing.map(plainMember);
+  return {
+    ...replica,
+    role,
+    configuration: { ...members, ...(outgoing.length > 0 && { votersOutgoing: outgoing }) },
+  };
+}
+
+export function encodeRole(role: ReplicaReport['role']): WireRole {
+  return `REPLICA_ROLE_${role.toUpperCase() as Uppercase<ReplicaReport['role']>}`;
+}
+
+/** Reads a role. One of a later version counts as a learner: that neither leads nor is asked to. */
+function decodeRole(role: WireRole): ReplicaReport['role'] {
+  switch (role) {
+    case 'REPLICA_ROLE_LEADER':
+      return 'leader';
+    case 'REPLICA_ROLE_FOLLOWER':
+      return 'follower';
+    case 'REPLICA_ROLE_CANDIDATE':
+      return 'candidate';
+    default:
+      return 'learner';
+  }
+}

@@ -1,0 +1,105 @@
+/** A change of the topology as proto-loader gives and takes it. Lists that may be unchanged are in messages of their own, which may be missing. */
+
+import type { TableChange } from '../../cluster/table-change.js';
+import type { TopologyChange } from '../../cluster/topology-change.js';
+import { small } from '../../util/bytes.js';
+import {
+  decodeGroup,
+  decodeNode,
+  decodePosition,
+  decodeTable,
+  decodeUser,
+  encodeGroup,
+  encodeNode,
+  encodePosition,
+  encodeTable,
+  encodeUser,
+  type WireGroup,
+  type WireNode,
+  type WirePosition,
+  type WireTable,
+  type WireUser,
+} from './topology-wire.js';
+
+export interface WireTopologyChange {
+  readonly fromEpoch: number;
+  readonly epoch: number;
+  readonly featureLevel: number;
+  readonly nodes: readonly WireNode[];
+  readonly goneNodeIds: readonly number[];
+  readonly tables: readonly WireTable[];
+  readonly tableChanges: readonly WireTableChange[];
+  readonly goneTableIds: readonly number[];
+  readonly groups: readonly {
+    readonly tableId: number;
+    readonly slot: number;
+    readonly group: WireGroup | null;
+  }[];
+  readonly droppedTables: { readonly ids: readonly number[] } | null;
+  readonly removedNodes: { readonly ids: readonly number[] } | null;
+  readonly userList: { readonly users: readonly WireUser[] } | null;
+}
+
+interface WireTableChange {
+  readonly settings: WireTable | null;
+  readonly goneSlots: readonly number[];
+  readonly groups: readonly { readonly slot: number; readonly group: WireGroup | null }[];
+  readonly starts: readonly ({ readonly slot: number } & WirePosition)[];
+}
+
+export function encodeTopologyChange(change: TopologyChange): WireTopologyChange {
+  const { droppedTableIds, removedNodeIds, users } = change;
+  return {
+    fromEpoch: change.fromEpoch,
+    epoch: change.epoch,
+    featureLevel: change.featureLevel ?? 0,
+    nodes: change.nodes.map(encodeNode),
+    goneNodeIds: change.goneNodeIds,
+    tables: change.tables.map(encodeTable),
+    tableChanges: (change.tableChanges ?? []).map(encodeTableChange),
+    goneTableIds: change.goneTableIds,
+    groups: change.groups.map(({ group, ...place }) => ({ ...place, group: encodeGroup(group) })),
+    droppedTables: droppedTableIds ? { ids: droppedTableIds } : null,
+    removedNodes: removedNodeIds ? { ids: removedNodeIds } : null,
+    userList: users ? { users: users.map(encodeUser) } : null,
+  };
+}
+
+export function decodeTopologyChange(wire: WireTopologyChange): TopologyChange {
+  const { droppedTables, removedNodes, userList } = wire;
+  return {
+    fromEpoch: small(wire.fromEpoch),
+    epoch: small(wire.epoch),
+    ...(wire.featureLevel > 0 && { featureLevel: wire.featureLevel }),
+    nodes: wire.nodes.map(decodeNode),
+    goneNodeIds: wire.goneNodeIds.map(small),
+    tables: wire.tables.map(decodeTable),
+    ...(wire.tableChanges.length > 0 && { tableChanges: wire.tableChanges.map(decodeTableChange) }),
+    goneTableIds: wire.goneTableIds.map(small),
+    groups: wire.groups.map(({ tableId, slot, group }) => ({
+      ...{ tableId: small(tableId), slot },
+      group: decodeGroup(group!),
+    })),
+    ...(droppedTables && { droppedTableIds: droppedTables.ids.map(small) }),
+    ...(removedNodes && { removedNodeIds: removedNodes.ids.map(small) }),
+    ...(userList && { users: userList.users.map(decodeUser) }),
+  };
+}
+
+function encodeTableChange({ settings, goneSlots, groups, starts }: TableChange): WireTableChange {
+  return {
+    settings: encodeTable(settings),
+    goneSlots,
+    groups: groups.map(({ slot, group }) => ({ slot, group: encodeGroup(group) })),
+    starts: starts.map(({ slot, at }) => ({ slot, ...encodePosition(at) })),
+  };
+}
+
+function decodeTableChange({ settings, goneSlots, groups, starts }: WireTableChange): TableChange {
+  return {
+    settings: decodeTable(settings!),
+    goneSlots: [...goneSlots],
+    groups: groups.map(({ slot, group }) => ({ slot, group: decodeGroup(group!) })),
+    starts: starts.map((start) => ({ slot: start.slot, at: decodePosition(start, settings!.byRange) })),
+  };
+}

@@ -1,0 +1,252 @@
+/**
+ * The topology's messages as proto-loader gives and takes them, and their conversion to and from the types of cluster/topology.ts.
+ */
+
+import type {
+  Boot,
+  Cut,
+  GroupInfo,
+  GroupMember,
+  Merge,
+  NodeInfo,
+  Position,
+  Recovery,
+  TableInfo,
+  Topology,
+  UserInfo,
+} from '../../cluster/topology.js';
+import { packed, small, unpacked } from '../../util/bytes.js';
+
+export type NodeAddress = Omit<NodeInfo, 'nodeId' | 'boot' | 'registeredEpoch'>;
+
+export type WireMode = `TABLE_MODE_${'UNSPECIFIED' | Uppercase<TableInfo['mode']>}`;
+
+export interface WireUser extends Omit<UserInfo, 'tables'> {
+  readonly limited: boolean;
+  readonly tables: readonly string[];
+}
+
+export interface WireTopology {
+  readonly clusterId: string;
+  readonly epoch: number;
+  readonly nodes: readonly WireNode[];
+  readonly tables: readonly WireTable[];
+  readonly droppedTableIds: readonly number[];
+  readonly featureLevel: number;
+  readonly removedNodeIds: readonly number[];
+  readonly users: readonly WireUser[];
+}
+
+export interface WireNode {
+  readonly nodeId: number;
+  readonly address: NodeAddress | null;
+  readonly boot: Boot | null;
+  readonly registeredEpoch: number;
+}
+
+type Translated =
+  | 'mode'
+  | 'passwordHash'
+  | 'olderPasswordHash'
+  | 'by'
+  | 'starts'
+  | 'cuts'
+  | 'merges'
+  | 'newestGroupId'
+  | 'movedIn'
+  | 'groups';
+
+export interface WireTable extends Omit<TableInfo, Translated> {
+  readonly mode: WireMode;
+  readonly passwordHash: string;
+  readonly olderPasswordHash: string;
+  readonly byRange: boolean;
+  readonly starts: readonly number[];
+  readonly startKeys: readonly Buffer[];
+  readonly cuts: readonly WireCut[];
+  readonly merges: readonly Merge[];
+  readonly newestGroupId: number;
+  readonly replicasWanted: number;
+  readonly movedIn: boolean;
+  readonly groups: readonly WireGroup[];
+}
+
+/** A hash slot or, in a table by range, a key. */
+export interface WirePosition {
+  readonly at: number;
+  readonly atKey: Buffer;
+}
+
+type WireCut = Omit<Cut, 'at'> & WirePosition;
+
+export interface WireGroup extends Required<Omit<GroupInfo, 'recovery'>> {
+  readonly recovery: Recovery | null;
+}
+
+export function encodeMode(mode: TableInfo['mode']): WireMode {
+  return `TABLE_MODE_${mode.toUpperCase() as Uppercase<TableInfo['mode']>}`;
+}
+
+export function encodeTopology(topology: Topology): WireTopology {
+  return {
+    clusterId: topology.clusterId,
+    epoch: topology.epoch,
+    nodes: topology.nodes.map(encodeNode),
+    tables: topology.tables.map(encodeTable),
+    droppedTableIds: topology.droppedTableIds ?? [],
+    featureLevel: topology.featureLevel ?? 0,
+    removedNodeIds: topology.removedNodeIds ?? [],
+    users: (topology.users ?? []).map(encodeUser),
+  };
+}
+
+export function decodeTopology(wire: WireTopology): Topology {
+  return {
+    clusterId: wire.clusterId,
+    epoch: small(wire.epoch),
+    nodes: wire.nodes.map(decodeNode),
+    tables: wire.tables.map(decodeTable),
+    ...(wire.droppedTableIds.length > 0 && { droppedTableIds: wire.droppedTableIds.map(small) }),
+    ...(wire.featureLevel > 0 && { featureLevel: wire.featureLevel }),
+    ...(wire.removedNodeIds.length > 0 && { removedNodeIds: wire.removedNodeIds.map(small) }),
+    ...(wire.users.length > 0 && { users: wire.users.map(decodeUser) }),
+  };
+}
+
+export function encodeNode({ nodeId, boot, registeredEpoch = 0, ...address }: NodeInfo): WireNode {
+  return { nodeId, address, boot: boot ?? null, registeredEpoch };
+}
+
+export function decodeNode({ nodeId, address, boot, registeredEpoch }: WireNode): NodeInfo {
+  return {
+    nodeId: small(nodeId),
+    ...plainAddress(address!),
+    ...(boot && { boot: plainBoot(boot) }),
+    ...(registeredEpoch > 0 && { registeredEpoch: small(registeredEpoch) }),
+  };
+}
+
+export function encodeUser({ name, rules, tables }: UserInfo): WireUser {
+  return { name, rules, limited: tables !== undefined, tables: tables ?? [] };
+}
+
+export function decodeUser({ name, rules, limited, tables }: WireUser): UserInfo {
+  return { name, rules, ...(limited && { tables: [...tables] }) };
+}
+
+export function plainBoot({ number, id }: Boot): Boot {
+  return { number, id };
+}
+
+/** Only our fields, as a plain object. */
+export function plainAddress(address: NodeAddress): NodeAddress {
+  const { name, host, peerPort, respPort, clusterPort, httpPort, managerPort, zone, machine } = address;
+  // On the wire an empty machine name and a manager port of 0 stand for absent fields.
+  const named = machine === undefined || machine === '' ? {} : { machine };
+  const carried = managerPort ? { managerPort } : {};
+  return { name, host, peerPort, respPort, clusterPort, httpPort, ...carried, zone, ...named };
+}
+
+export function encodeTable(table: TableInfo): WireTable {
+  return {
+    ...table,
+    mode: encodeMode(table.mode),
+    passwordHash: table.passwordHash ?? '',
+    olderPasswordHash: table.olderPasswordHash ?? '',
+    byRange: table.by === 'range',
+    starts: (table.starts ?? []).filter(isHash),
+    startKeys: (table.starts ?? []).filter(isName).map(unpacked),
+    cuts: (table.cuts ?? []).map(wireCut),
+    merges: table.merges ?? [],
+    newestGroupId: table.newestGroupId ?? 0,
+    replicasWanted: table.replicasWanted ?? 0,
+    movedIn: table.movedIn ?? false,
+    groups: table.groups.map(encodeGroup),
+  };
+}
+
+export function decodeTable(wire: WireTable): TableInfo {
+  return {
+    tableId: small(wire.tableId),
+    name: wire.name,
+    slots: wire.slots,
+    replicas: wire.replicas,
+    mode: wire.mode === 'TABLE_MODE_ASYNC' ? 'async' : 'quorum',
+    ...(wire.passwordHash === '' ? {} : { passwordHash: wire.passwordHash }),
+    ...(wire.olderPasswordHash !== '' && { olderPasswordHash: wire.olderPasswordHash }),
+    ...(wire.byRange && { by: 'range' }),
+    ...(wire.starts.length > 0 && { starts: [...wire.starts] }),
+    ...(wire.startKeys.length > 0 && { starts: wire.startKeys.map(packed) }),
+    ...(wire.cuts.length > 0 && { cuts: wire.cuts.map((cut) => plainCut(cut, wire.byRange)) }),
+    ...(wire.merges.length > 0 && { merges: wire.merges.map(plainMerge) }),
+    ...(wire.newestGroupId > 0 && { newestGroupId: small(wire.newestGroupId) }),
+    ...(wire.replicasWanted > 0 && { replicasWanted: wire.replicasWanted }),
+    ...(wire.movedIn && { movedIn: true }),
+    groups: wire.groups.map(decodeGroup),
+  };
+}
+
+export function encodeGroup({
+  groupId,
+  birthNodeIds,
+  members,
+  nextIncarnation,
+  recovery,
+}: GroupInfo): WireGroup {
+  const changed = { members: members ?? [], nextIncarnation: nextIncarnation ?? 0 };
+  return { groupId, birthNodeIds, ...changed, recovery: recovery ?? null };
+}
+
+export function decodeGroup({
+  groupId,
+  birthNodeIds,
+  members,
+  nextIncarnation,
+  recovery,
+}: WireGroup): GroupInfo {
+  return {
+    groupId: small(groupId),
+    birthNodeIds: birthNodeIds.map(small),
+    ...(members.length > 0 && { members: members.map(plainMember) }),
+    ...(nextIncarnation > 0 && { nextIncarnation }),
+    ...(recovery && { recovery: plainRecovery(recovery) }),
+  };
+}
+
+function isHash(position: Position): position is number {
+  return typeof position === 'number';
+}
+
+function isName(position: Position): position is string {
+  return typeof position === 'string';
+}
+
+function wireCut({ groupId, at, sisterId }: Cut): WireCut {
+  return { groupId, sisterId, ...encodePosition(at) };
+}
+
+const NO_KEY = Buffer.alloc(0);
+
+export function encodePosition(at: Position): WirePosition {
+  return isHash(at) ? { at, atKey: NO_KEY } : { at: 0, atKey: unpacked(at) };
+}
+
+export function decodePosition({ at, atKey }: WirePosition, isByRange: boolean): Position {
+  return isByRange ? packed(atKey) : at;
+}
+
+function plainCut(cut: WireCut, isByRange: boolean): Cut {
+  return { groupId: small(cut.groupId), at: decodePosition(cut, isByRange), sisterId: small(cut.sisterId) };
+}
+
+function plainMerge({ groupId, guestId }: Merge): Merge {
+  return { groupId: small(groupId), guestId: small(guestId) };
+}
+
+function plainRecovery({ survivor, givenUp }: Recovery): Recovery {
+  return { survivor: plainMember(survivor), givenUp: givenUp.map(plainMember) };
+}
+
+export function plainMember({ nodeId, incarnation }: GroupMember): GroupMember {
+  return { nodeId: small(nodeId), incarnation: small(incarnation) };
+}

@@ -1,0 +1,135 @@
+/**
+ * Lets backups read nodes' slots: both ends of talus.backup.v1.BackupService, which nodes serve beside the peer service.
+ */
+import type { ServerWritableStream, ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc-js';
+import { status } from '@grpc/grpc-js';
+import { callFailure, GrpcClient } from '../grpc/grpc-client.js';
+import { loadProto, serviceDefinition } from '../grpc/proto.js';
+import type { Security } from '../security/credentials.js';
+
+/** A part of a slot's state. The first one has `meta`. */
+export interface StatePart {
+  readonly meta?: Buffer;
+  readonly rows?: Buffer;
+}
+
+/** A part of a slot's log. The first one has `lastIndex` and the two times. */
+export interface LogPart {
+  readonly lastIndex?: number;
+  readonly throughMs?: number;
+  readonly nowMs?: number;
+  readonly entries?: Buffer;
+}
+
+/** Why a slot can't be read here. */
+export class NotReadable extends Error {
+  override readonly name = 'NotReadable';
+
+  constructor(
+    /** `elsewhere`: another node leads the slot, or this one can't be reached. `gone`: the log no longer has the requested entries. */
+    readonly why: 'elsewhere' | 'gone',
+    message: string,
+  ) {
+    super(message);
+  }
+}
+
+/** Reads slots. All calls reject with NotReadable. */
+export interface SlotReader {
+  readState(groupId: number): AsyncIterable<StatePart>;
+  readLog(groupId: number, afterIndex: number): AsyncIterable<LogPart>;
+}
+
+const CODES = { elsewhere: status.FAILED_PRECONDITION, gone: status.OUT_OF_RANGE } as const;
+
+export function backupService(): ServiceDefinition {
+  return serviceDefinition(loadProto('talus/backup/v1/backup.proto'), 'talus.backup.v1.BackupService');
+}
+
+type Call<Request, Part> = ServerWritableStream<Request, Part>;
+interface StateRequest {
+  readonly groupId: number;
+}
+interface LogRequest extends StateRequest {
+  readonly afterIndex: number;
+}
+
+export function backupHandlers(security: Security, slots: SlotReader): UntypedServiceImplementation {
+  const serve =
+    <Request, Part>(read: (request: Request) => AsyncIterable<Part>) =>
+    (call: Call<Request, Part>): void => {
+      if (security.admits(call.metadata)) void stream(call, () => read(call.request));
+      else fail(call, status.UNAUTHENTICATED, 'wrong or missing cluster token');
+    };
+  return {
+    ReadState: serve(({ groupId }: StateRequest) => slots.readState(groupId)),
+    ReadLog: serve(({ groupId, afterIndex }: LogRequest) => slots.readLog(groupId, afterIndex)),
+  };
+}
+
+/** Sends the parts as fast as they are taken. Ends with the call, whichever side ends it. */
+async function stream<Request, Part>(
+  call: Call<Request, Part>,
+  read: () => AsyncIterable<Part>,
+): Promise<void> {
+  let resume = (): void => {};
+  for (const event of ['drain', 'cancelled', 'close'] as const) call.on(event, () => resume());
+  try {
+    for await (const part of read()) {
+      if (call.cancelled) return;
+      if (call.write(part)) continue;
+      await new Promise<void>((resolve) => {
+        resume = resolve;
+      });
+    }
+    call.end();
+  } catch (why) {
+    const code = why instanceof NotReadable ? CODES[why.why] : status.UNAVAILABLE;
+    fail(call, code, (why as Error).message);
+  }
+}
+
+/** Ends a stream with a status, in the way that grpc-js expects. */
+function fail(call: { emit(event: 'error', error: object): unknown }, code: status, details: string): void {
+  call.emit('error', { code, details });
+}
+
+/** The client's end, for one node. */
+export class RemoteSlots implements SlotReader {
+  private readonly client: GrpcClient;
+
+  constructor(
+    private readonly address: string,
+    security: Security,
+  ) {
+    this.client = new GrpcClient(backupService(), address, security);
+  }
+
+  readState(groupId: number): AsyncIterable<StatePart> {
+    return this.parts(this.client.stream<StatePart>('ReadState', { groupId }));
+  }
+
+  readLog(groupId: number, afterIndex: number): AsyncIterable<LogPart> {
+    return this.parts(this.client.stream<LogPart>('ReadLog', { groupId, afterIndex }));
+  }
+
+  close(): void {
+    this.client.close();
+  }
+
+  private async *parts<Part>(parts: AsyncIterable<Part>): AsyncGenerator<Part, void> {
+    try {
+      yield* parts;
+    } catch (error) {
+      const { code } = error as { readonly code?: number };
+      if (code === status.UNIMPLEMENTED)
+        throw new Error(
+          `the node at ${this.address} is of an earlier version, which has no backups: upgrade all nodes first`,
+        );
+      const message = callFailure(error);
+      // Any other node would answer the same.
+      if (code === undefined || code === status.UNAUTHENTICATED) throw new Error(message);
+      throw new NotReadable(code === CODES.gone ? 'gone' : 'elsewhere', message);
+    }
+  }
+}

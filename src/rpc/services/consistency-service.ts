@@ -1,0 +1,65 @@
+/** Both ends of talus.consistency.v1.ConsistencyService, through which PM asks slot leaders to compare their replicas. */
+import type { handleUnaryCall, ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc-js';
+import { status } from '@grpc/grpc-js';
+import type { Pass, PassRequest } from '../../cluster/consistency.js';
+import type { Env } from '../../runtime/env.js';
+import { GrpcClient } from '../grpc/grpc-client.js';
+import { loadProto, serviceDefinition } from '../grpc/proto.js';
+import type { Security } from '../security/credentials.js';
+
+/** Resolves with undefined if the node cannot check the slot now. */
+export type ContinuePass = (request: PassRequest) => Promise<Pass | undefined>;
+
+/** A call lasts half a second, plus one step that may wait for a lagging replica. */
+const CALL_MS_MAX = 20_000;
+/** Every row starts with the two bytes of its area. */
+const ROW_BYTES_MIN = 2;
+
+export function consistencyService(): ServiceDefinition {
+  const loaded = loadProto('talus/consistency/v1/consistency.proto');
+  return serviceDefinition(loaded, 'talus.consistency.v1.ConsistencyService');
+}
+
+export function consistencyHandlers(
+  security: Security,
+  continuePass: ContinuePass,
+): UntypedServiceImplementation {
+  const handler: handleUnaryCall<PassRequest, { readonly pass: Pass }> = (
+    { metadata, request },
+    callback,
+  ) => {
+    if (!security.admits(metadata))
+      return callback({ code: status.UNAUTHENTICATED, details: 'wrong or missing cluster token' });
+    if (((request.pass as Pass | null)?.row.length ?? 0) < ROW_BYTES_MIN)
+      return callback({ code: status.INVALID_ARGUMENT, details: 'pass.row: expected at least two bytes' });
+    const details = 'the node does not lead the slot, or the slot is being changed';
+    continuePass(request).then(
+      (pass) => (pass ? callback(null, { pass }) : callback({ code: status.FAILED_PRECONDITION, details })),
+      (error: Error) => callback({ code: status.INTERNAL, details: error.message }),
+    );
+  };
+  return { ContinuePass: handler };
+}
+
+/** Calls nodes by their peer addresses, over one connection each. */
+export class ConsistencyClient {
+  private readonly service = consistencyService();
+  private readonly clients = new Map<string, GrpcClient>();
+
+  constructor(
+    private readonly security: Security,
+    private readonly env: Env,
+  ) {}
+
+  /** Rejects with a ServiceError. */
+  async continuePass(address: string, request: PassRequest): Promise<Pass> {
+    const client = this.clients.get(address) ?? new GrpcClient(this.service, address, this.security);
+    this.clients.set(address, client);
+    const deadlineMs = this.env.wallMs() + CALL_MS_MAX;
+    return (await client.unary<{ readonly pass: Pass }>('ContinuePass', request, deadlineMs)).pass;
+  }
+
+  close(): void {
+    for (const client of this.clients.values()) client.close();
+  }
+}

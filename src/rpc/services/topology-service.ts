@@ -1,0 +1,117 @@
+/**
+ * Helps a cluster whose PM is lost: gives out a node's own copy of the topology, to rebuild the metadata from, and takes PM's new address. Both ends
+ * of talus.placement.v1.TopologyService, which nodes serve beside the peer service.
+ */
+import type { handleUnaryCall, ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc-js';
+import { status } from '@grpc/grpc-js';
+import type { Topology } from '../../cluster/topology.js';
+import type { Env } from '../../runtime/env.js';
+import { GrpcClient } from '../grpc/grpc-client.js';
+import { loadProto, serviceDefinition } from '../grpc/proto.js';
+import { decodeTopology, encodeTopology, type WireTopology } from '../placement/topology-wire.js';
+import type { Security } from '../security/credentials.js';
+
+interface Response {
+  readonly topology: WireTopology | null;
+}
+
+interface FollowPmRequest {
+  readonly address: string;
+  readonly clusterId: string;
+  /** 0 or absent: sent by an earlier version. */
+  readonly epoch?: number;
+}
+
+const ASK_TIMEOUT_MS = 5000;
+/** PM's address when it listens on all addresses of its machine. */
+const ANYWHERE = /^(0\.0\.0\.0|\[::\])(?=:)/;
+
+export function topologyService(): ServiceDefinition {
+  const loaded = loadProto('talus/placement/v1/topology.proto');
+  return serviceDefinition(loaded, 'talus.placement.v1.TopologyService');
+}
+
+/** `topology` answers undefined while the node has none. */
+export function topologyHandlers(
+  security: Security,
+  topology: () => Topology | undefined,
+  followPm: (address: string, epoch: number) => void = () => {},
+  /** Rejects with the reason if the node can't start a manager. */
+  beginManager: (topology: Topology) => Promise<void> = async () => {
+    throw new Error('the node carries no manager');
+  },
+): UntypedServiceImplementation {
+  const answer: handleUnaryCall<object, Response> = (call, callback) => {
+    if (!security.admits(call.metadata)) {
+      callback({ code: status.UNAUTHENTICATED, details: 'wrong or missing cluster token' });
+      return;
+    }
+    const known = topology();
+    if (known === undefined) callback({ code: status.UNAVAILABLE, details: 'the node has no topology yet' });
+    else callback(null, { topology: encodeTopology(known) });
+  };
+  const follow: handleUnaryCall<FollowPmRequest, object> = (call, callback) => {
+    const { address, clusterId, epoch = 0 } = call.request;
+    if (!security.admits(call.metadata))
+      return callback({ code: status.UNAUTHENTICATED, details: 'wrong or missing cluster token' });
+    if (topology()?.clusterId !== clusterId)
+      return callback({ code: status.FAILED_PRECONDITION, details: 'the node belongs to another cluster' });
+    followPm(address.replace(ANYWHERE, hostOf(call.getPeer())), epoch);
+    callback(null, {});
+  };
+  const begin: handleUnaryCall<Response, object> = (call, callback) => {
+    if (!security.admits(call.metadata))
+      return callback({ code: status.UNAUTHENTICATED, details: 'wrong or missing cluster token' });
+    beginManager(decodeTopology(call.request.topology!)).then(
+      () => callback(null, {}),
+      (why: Error) => callback({ code: status.FAILED_PRECONDITION, details: why.message }),
+    );
+  };
+  return { GetTopology: answer, FollowPm: follow, BeginManager: begin };
+}
+
+/** The host in `10.0.0.1:5342` or `[::1]:5342`. */
+function hostOf(peer: string): string {
+  return peer.slice(0, peer.lastIndexOf(':'));
+}
+
+/** `address`: where the node's peers reach it. Rejects with a ServiceError. */
+export async function topologyAt(address: string, security: Security, env: Env): Promise<Topology> {
+  const answer = await ask<Response>(address, security, env, 'GetTopology', {});
+  return decodeTopology(answer.topology!);
+}
+
+/** Sends PM's address to a node. */
+export async function tellPmAddress(
+  address: string,
+  pm: FollowPmRequest,
+  security: Security,
+  env: Env,
+): Promise<void> {
+  await ask(address, security, env, 'FollowPm', pm);
+}
+
+/** Sends a node a topology with a new manager's slot. Rejects with a ServiceError. */
+export async function beginManagerAt(
+  address: string,
+  topology: Topology,
+  security: Security,
+  env: Env,
+): Promise<void> {
+  await ask(address, security, env, 'BeginManager', { topology: encodeTopology(topology) });
+}
+
+async function ask<Answer>(
+  address: string,
+  security: Security,
+  env: Env,
+  method: string,
+  request: object,
+): Promise<Answer> {
+  const client = new GrpcClient(topologyService(), address, security);
+  try {
+    return await client.unary<Answer>(method, request, env.wallMs() + ASK_TIMEOUT_MS);
+  } finally {
+    client.close();
+  }
+}

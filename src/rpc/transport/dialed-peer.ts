@@ -1,0 +1,322 @@
+/**
+ * This node's connection to one peer: dialled, kept, and dialled again with bounded back-off. If the peer has several possible addresses, they
+ * are tried in turn. A host name is resolved before the connect deadline starts.
+ *
+ * One connection is two channels (control, bulk) and four streams (Control, BinlogSync, Forward, Snapshot) that open and close together: it is up
+ * when the peer has sent its Hello on all four, and down as soon as one of them ends. A new attempt has new channels, so that grpc-js' own back-off
+ * and whatever an old socket still holds play no part in it.
+ *
+ * Invariants: `onUp` and `onDown` alternate; after a break no frame of that connection is handed on, and none is sent;
+ * `onDown` never runs inside `send`.
+ */
+import type { Socket } from 'node:net';
+import { Client, type ClientDuplexStream, type ServiceError, status } from '@grpc/grpc-js';
+import type { Env, Timer } from '../../runtime/env.js';
+import { grpcTarget, type HostNames, hostNameIn } from '../grpc/dns-cache.js';
+import { withoutAddressAsServerName } from '../grpc/server-name.js';
+import { tapSocket } from '../grpc/socket-tap.js';
+import { hostPort, type Security } from '../security/credentials.js';
+import { isSameAddress } from './address-book.js';
+import { type Frames, type PeerMethodName, peerMethods } from './frames.js';
+import { type ConnectionId, checkAnswer, type Hello, type PeerIdentity, writeHello } from './handshake.js';
+import type { KnownBoots } from './known-boots.js';
+import { channelOptions, type TransportLimits } from './limits.js';
+import { parseRunMark, type RunMarks } from './run-marks.js';
+import { type LaneFigures, LaneWriter } from './stream-writer.js';
+import type { DialledLane, Lane, PeerAddress, TransportHandlers } from './transport.js';
+
+export interface DialledPeerOptions {
+  readonly env: Env;
+  readonly identity: PeerIdentity;
+  readonly security: Security;
+  readonly limits: TransportLimits;
+  readonly boots: KnownBoots;
+  readonly hostNames: Pick<HostNames, 'resolve'>;
+  readonly runMarks: RunMarks | undefined;
+  /** Called with the peer's Hello when the connection is up. */
+  readonly greeted: (hello: Hello) => void;
+  /** Called when the peer knows a later start of this node: the process runs on an older copy of the node's folder. */
+  readonly outdated: (why: string) => void;
+  /** Hands out the id of the next connection. */
+  readonly nextConnection: () => ConnectionId;
+  readonly handlers: () => TransportHandlers;
+  readonly figures: LaneFigures;
+}
+
+export class DialledPeer {
+  /** The address of the current or next attempt. */
+  private address: PeerAddress;
+  private candidates: readonly PeerAddress[];
+  private readonly options: DialledPeerOptions;
+  private connection: Connection | undefined;
+  private retry: Timer | undefined;
+  private failures = 0;
+  private lastFailure = '';
+  private closed = false;
+
+  /** `candidates` must not be empty. */
+  constructor(options: DialledPeerOptions, candidates: readonly PeerAddress[]) {
+    this.options = options;
+    this.candidates = candidates;
+    this.address = candidates[0]!;
+    this.dial();
+  }
+
+  get isUp(): boolean {
+    return this.connection?.isUp === true;
+  }
+
+  /** Adopts new candidates if the current attempt or connection can continue. Returns false if the peer has to be dialed again. */
+  adopt(candidates: readonly PeerAddress[]): boolean {
+    const isKnown = (address: PeerAddress): boolean =>
+      this.candidates.some((known) => isSameAddress(known, address));
+    if (!candidates.some((address) => isSameAddress(address, this.address))) return false;
+    if (!this.isUp && !isKnown(candidates[0]!)) return false;
+    this.candidates = candidates;
+    return true;
+  }
+
+  send(lane: DialledLane, message: Buffer): boolean {
+    return this.connection?.send(lane, message) ?? false;
+  }
+
+  unsentBytes(lane: DialledLane): number {
+    return this.connection?.unsentBytes(lane) ?? 0;
+  }
+
+  /** Ends the connection, with its onDown if it was up. */
+  close(): void {
+    if (this.closed) return;
+    this.retry?.cancel();
+    const { connection } = this;
+    this.closed = true;
+    this.connection = undefined;
+    if (connection?.end()) this.options.handlers().onDown(this.address.nodeId);
+  }
+
+  private dial(): void {
+    const name = hostNameIn(this.at);
+    if (name === undefined) return this.connect();
+    this.options.hostNames.resolve(name).then(
+      () => this.connect(),
+      (why: Error) => this.failed(false, `cannot resolve ${name}: ${why.message}`),
+    );
+  }
+
+  private connect(): void {
+    if (this.closed) return;
+    const connection: Connection = new Connection(this.options, this.address, {
+      onUp: (hello) => this.up(hello),
+      onEnd: (wasUp, why) => this.ended(connection, wasUp, why),
+    });
+    this.connection = connection;
+  }
+
+  private up(hello: Hello): void {
+    this.failures = 0;
+    this.lastFailure = '';
+    this.options.env.log.info('peer is up', { peer: this.address.nodeId, at: this.at });
+    this.options.handlers().onUp(this.address.nodeId);
+    this.options.greeted(hello);
+  }
+
+  private ended(connection: Connection, wasUp: boolean, why: string): void {
+    if (connection !== this.connection) return;
+    this.connection = undefined;
+    this.failed(wasUp, why);
+  }
+
+  private failed(wasUp: boolean, why: string): void {
+    if (this.closed) return;
+    const position = this.candidates.findIndex((address) => isSameAddress(address, this.address));
+    // Logged once for each reason: a peer that stays away is dialled once a second, for ever.
+    if (wasUp || (position === 0 && why !== this.lastFailure)) {
+      this.options.env.log.warn('peer is down', { peer: this.address.nodeId, at: this.at, why });
+    }
+    if (position === 0) this.lastFailure = why;
+    this.address = this.candidates[wasUp ? 0 : (position + 1) % this.candidates.length]!;
+    this.retry = this.options.env.after(this.nextDelayMs(), () => this.dial());
+    if (wasUp) this.options.handlers().onDown(this.address.nodeId);
+  }
+
+  /** Doubles with each failure in a row, up to the bound. Half of it is random, so that nodes don't dial in step. */
+  private nextDelayMs(): number {
+    const { reconnectDelayMinMs, reconnectDelayMaxMs } = this.options.limits;
+    const delayMs = Math.min(reconnectDelayMaxMs, reconnectDelayMinMs * 2 ** Math.min(this.failures, 20));
+    this.failures++;
+    return delayMs * (0.5 + this.options.env.random.float() / 2);
+  }
+
+  /** `host:port` of the current or next attempt. */
+  get at(): string {
+    return hostPort(this.address.host, this.address.port);
+  }
+}
+
+interface ConnectionEvents {
+  onUp(hello: Hello): void;
+  /** Called once. `wasUp`: onUp has run before. */
+  onEnd(wasUp: boolean, why: string): void;
+}
+
+type PeerStream = ClientDuplexStream<Frames, Frames>;
+
+interface Channel {
+  readonly client: Client;
+  /** Sockets of the channel: one, or more where grpc-js has connected again. */
+  readonly sockets: Socket[];
+  readonly streams: PeerStream[];
+}
+
+/** One attempt and, if it succeeds, one connection. It is never used again. */
+class Connection {
+  private readonly options: DialledPeerOptions;
+  private readonly address: PeerAddress;
+  private readonly events: ConnectionEvents;
+  private readonly channels: readonly Channel[];
+  private readonly lanes: Readonly<Record<DialledLane, LaneWriter>>;
+  private readonly deadline: Timer;
+  private answersMissing: number;
+  private state: 'connecting' | 'up' | 'ended' = 'connecting';
+
+  constructor(options: DialledPeerOptions, address: PeerAddress, events: ConnectionEvents) {
+    this.options = options;
+    this.address = address;
+    this.events = events;
+    const id = options.nextConnection();
+    const control = this.openChannel();
+    const bulk = this.openChannel();
+    this.channels = [control, bulk];
+    const controlStream = this.open(control, 'Control', id);
+    const syncStream = this.open(bulk, 'BinlogSync', id, 'ack');
+    const forwardStream = this.open(bulk, 'Forward', id, 'reply');
+    const snapshotStream = this.open(bulk, 'Snapshot', id, 'snapshotAck');
+    this.answersMissing = control.streams.length + bulk.streams.length;
+    this.lanes = {
+      control: this.lane('control', controlStream),
+      sync: this.lane('sync', syncStream),
+      request: this.lane('request', forwardStream),
+      snapshot: this.lane('snapshot', snapshotStream),
+    };
+    this.deadline = options.env.after(options.limits.connectTimeoutMs, () => this.fail('no answer in time'));
+  }
+
+  get isUp(): boolean {
+    return this.state === 'up';
+  }
+
+  send(lane: DialledLane, message: Buffer): boolean {
+    if (this.state !== 'up') return false;
+    if (this.lanes[lane].send(message)) return true;
+    // Messages on the control lane are never dropped from a live connection: if the lane is full, the connection is ended.
+    // The lane takes nothing more from here on, so that no later message follows the gap.
+    if (lane === 'control') {
+      this.lanes.control.close();
+      this.options.env.defer(() => this.fail('control lane is full'));
+    }
+    return false;
+  }
+
+  unsentBytes(lane: DialledLane): number {
+    return this.lanes[lane].unsentBytes;
+  }
+
+  /** Ends the connection without calling handlers. Returns whether it was up. */
+  end(): boolean {
+    const wasUp = this.state === 'up';
+    if (this.state === 'ended') return false;
+    this.state = 'ended';
+    this.deadline.cancel();
+    for (const lane of Object.values(this.lanes)) lane.close();
+    for (const channel of this.channels) endChannel(channel);
+    return wasUp;
+  }
+
+  private fail(why: string): void {
+    if (this.state === 'ended') return;
+    const wasUp = this.end();
+    this.events.onEnd(wasUp, why);
+  }
+
+  private openChannel(): Channel {
+    const { security, limits } = this.options;
+    const { address } = this;
+    const sockets: Socket[] = [];
+    const credentials = tapSocket(withoutAddressAsServerName(security.channelCredentials), (socket) => {
+      sockets.push(socket);
+      if (this.state === 'ended') socket.destroy();
+    });
+    const client = new Client(
+      grpcTarget(hostPort(address.host, address.port)),
+      credentials,
+      channelOptions(limits),
+    );
+    return { client, sockets, streams: [] };
+  }
+
+  private open(channel: Channel, name: PeerMethodName, id: ConnectionId, answers?: Lane): PeerStream {
+    const { identity, security, boots, runMarks } = this.options;
+    const { nodeId } = this.address;
+    const { path, requestSerialize, responseDeserialize } = peerMethods[name];
+    const hello = writeHello(security.callMetadata(), identity, id, nodeId, runMarks?.lastSeen(nodeId));
+    const stream = channel.client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, hello);
+    channel.streams.push(stream);
+    stream.on('metadata', (metadata) => {
+      const answer = checkAnswer(metadata, identity, nodeId, boots);
+      if (typeof answer === 'string') this.fail(answer);
+      else this.answered(answer);
+    });
+    stream.on('data', (frames: Frames) => this.received(frames, answers));
+    stream.on('error', (error: ServiceError) => {
+      if (error.code === status.DATA_LOSS) this.options.outdated(reasonOf(error));
+      this.fail(reasonOf(error));
+    });
+    stream.on('end', () => this.fail('ended by the peer'));
+    return stream;
+  }
+
+  private lane(lane: DialledLane, sink: PeerStream): LaneWriter {
+    const { env, limits, figures } = this.options;
+    const { messageBytesMax, unsentBytesMax } = limits;
+    // Clients' requests come one by one, so they are batched over a turn of the event loop. What slots send is batched already.
+    const gather = lane === 'request' ? (run: () => void) => env.defer(run) : queueMicrotask;
+    return new LaneWriter({ gather, sink, messageBytesMax, unsentBytesMax: unsentBytesMax[lane], figures });
+  }
+
+  private answered(hello: Hello): void {
+    if (this.state !== 'connecting' || --this.answersMissing > 0) return;
+    this.state = 'up';
+    this.deadline.cancel();
+    this.events.onUp(hello);
+  }
+
+  private received(frames: Frames, lane: Lane | undefined): void {
+    if (lane === undefined) return this.receivedRunMarks(frames);
+    const handlers = this.options.handlers();
+    for (const frame of frames) {
+      // A handler may close the transport between two frames of one message.
+      if (this.state !== 'up') return;
+      handlers.onMessage(this.address.nodeId, lane, frame);
+    }
+  }
+
+  private receivedRunMarks(frames: Frames): void {
+    for (const frame of frames) {
+      const mark = parseRunMark(frame.toString());
+      if (mark !== undefined && this.state !== 'ended')
+        this.options.runMarks?.noteSeen(this.address.nodeId, mark);
+    }
+  }
+}
+
+/** Ends the connection by destroying its socket (rpc/grpc/socket-tap.ts says why). Calls that have not reached one are cancelled. */
+function endChannel({ client, sockets, streams }: Channel): void {
+  for (const socket of sockets) socket.destroy();
+  if (sockets.length === 0) for (const stream of streams) stream.cancel();
+  client.close();
+}
+
+/** grpc-js adds the time of the failure; without it, equal reasons are equal and are logged once. */
+function reasonOf(error: ServiceError): string {
+  return (error.details || error.message).replace(/ \(\d{4}-\d\d-\d\dT[^)]*\)/g, '');
+}

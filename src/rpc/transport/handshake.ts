@@ -1,0 +1,161 @@
+/**
+ * The Hello names the caller and the node that it wants to reach, in the metadata of each call and of its answer. Both sides check it before a frame
+ * passes. It keeps apart clusters that share a network, nodes that took over an address, versions that don't understand each other, and the
+ * connections of one peer. It also announces the sender's address (address-book.ts) and repeats the callee's last run mark (run-marks.ts).
+ */
+import { Metadata, type StatusObject, status } from '@grpc/grpc-js';
+import type { Boot } from '../../cluster/topology.js';
+import type { Security } from '../security/credentials.js';
+import { isValidLocation, type NodeLocation } from './address-book.js';
+import type { KnownBoots } from './known-boots.js';
+import { formatRunMark, parseRunMark, type RunMark } from './run-marks.js';
+import type { NodeId } from './transport.js';
+
+/** Version of the peer service and its frames; a change that an older node can't read raises it. */
+export const PEER_PROTOCOL_VERSION = 2;
+
+export interface PeerIdentity {
+  readonly clusterId: string;
+  readonly nodeId: NodeId;
+  /** The start of the node's data folder that this process runs on. */
+  readonly boot?: Boot;
+  /** Where the process listens. Absent in the Hello of an earlier version. */
+  readonly location?: NodeLocation;
+}
+
+/** Tells the connections of one node apart: `boot` names the process, `sequence` grows with each connection to a peer. */
+export interface ConnectionId {
+  readonly boot: string;
+  readonly sequence: number;
+}
+
+export interface Hello extends PeerIdentity {
+  readonly connection: ConnectionId;
+  /** The callee's last run mark that the caller has seen. */
+  readonly seen?: RunMark;
+}
+
+export type Refusal = Pick<StatusObject, 'code' | 'details'>;
+
+const KEYS = {
+  protocol: 'talus-protocol',
+  clusterId: 'talus-cluster-id',
+  nodeId: 'talus-node-id',
+  connection: 'talus-connection',
+  boot: 'talus-boot',
+  to: 'talus-to',
+  location: 'talus-address',
+  seen: 'talus-seen',
+} as const;
+
+/**
+ * Adds the Hello to `metadata` and returns it. Cluster ids are printable ASCII, as headers want it. `to` is the node that the
+ * caller means to reach.
+ */
+export function writeHello(
+  metadata: Metadata,
+  identity: PeerIdentity,
+  connection: ConnectionId,
+  to?: NodeId,
+  seen?: RunMark,
+): Metadata {
+  metadata.set(KEYS.protocol, String(PEER_PROTOCOL_VERSION));
+  metadata.set(KEYS.clusterId, identity.clusterId);
+  metadata.set(KEYS.nodeId, String(identity.nodeId));
+  metadata.set(KEYS.connection, `${connection.boot}.${connection.sequence}`);
+  const { boot, location } = identity;
+  if (boot !== undefined) metadata.set(KEYS.boot, `${boot.number}.${boot.id}`);
+  if (to !== undefined) metadata.set(KEYS.to, String(to));
+  // Headers are ASCII. A node with another host name is found through the topology only.
+  if (location !== undefined && /^[!-~]+$/.test(location.host))
+    metadata.set(KEYS.location, `${location.host} ${location.peerPort} ${location.managerPort}`);
+  if (seen !== undefined) metadata.set(KEYS.seen, formatRunMark(seen));
+  return metadata;
+}
+
+/** The metadata of the answer. It repeats the caller's connection id. */
+export function answerHello(identity: PeerIdentity, hello: Hello): Metadata {
+  return writeHello(new Metadata(), identity, hello.connection);
+}
+
+/** The caller's Hello, or why it is refused. The token is checked first: without it a caller learns nothing else. */
+export function checkCaller(
+  metadata: Metadata,
+  identity: PeerIdentity,
+  security: Security,
+  boots?: KnownBoots,
+):
+  | { readonly kind: 'hello'; readonly hello: Hello }
+  | { readonly kind: 'refused'; readonly refusal: Refusal } {
+  if (!security.admits(metadata)) {
+    return {
+      kind: 'refused',
+      refusal: { code: status.UNAUTHENTICATED, details: 'wrong or missing cluster token' },
+    };
+  }
+  const hello = readHello(metadata, identity);
+  if (typeof hello === 'string') return preconditionFailed(hello);
+  if (hello.nodeId === identity.nodeId) return preconditionFailed(`node ${hello.nodeId} is myself`);
+  // Refuse a call that is meant for another node: it would replace the caller's live connection here. Earlier versions send no `to`.
+  const to = textOf(metadata, KEYS.to);
+  if (to !== '' && to !== String(identity.nodeId)) return preconditionFailed(otherNode(identity.nodeId, to));
+  const rival = boots?.rivalOf(hello.nodeId, hello.boot);
+  if (rival !== undefined) return { kind: 'refused', refusal: { code: status.UNAVAILABLE, details: rival } };
+  const older = boots?.refusalOf(hello.nodeId, hello.boot);
+  if (older !== undefined) return { kind: 'refused', refusal: { code: status.DATA_LOSS, details: older } };
+  return { kind: 'hello', hello };
+}
+
+/** The Hello in the answer to a call that meant `expected`, or what is wrong with it. */
+export function checkAnswer(
+  metadata: Metadata,
+  identity: PeerIdentity,
+  expected: NodeId,
+  boots?: KnownBoots,
+): Hello | string {
+  const hello = readHello(metadata, identity);
+  if (typeof hello === 'string') return hello;
+  if (hello.nodeId !== expected) return otherNode(hello.nodeId, expected);
+  return boots?.rivalOf(hello.nodeId, hello.boot) ?? boots?.refusalOf(hello.nodeId, hello.boot) ?? hello;
+}
+
+function readHello(metadata: Metadata, identity: PeerIdentity): Hello | string {
+  const protocol = textOf(metadata, KEYS.protocol);
+  if (protocol !== String(PEER_PROTOCOL_VERSION)) {
+    return `peer protocol ${protocol || 'unknown'}, want ${PEER_PROTOCOL_VERSION}`;
+  }
+  const clusterId = textOf(metadata, KEYS.clusterId);
+  if (clusterId !== identity.clusterId)
+    return `cluster ${clusterId || 'unknown'}, this is ${identity.clusterId}`;
+  const nodeId = Number(textOf(metadata, KEYS.nodeId));
+  const connection = /^([0-9a-f]{1,32})\.(\d{1,15})$/.exec(textOf(metadata, KEYS.connection));
+  if (!Number.isSafeInteger(nodeId) || nodeId <= 0 || connection === null) return 'malformed hello';
+  const [, number, id] = /^(\d{1,15})\.([0-9a-f]{1,32})$/.exec(textOf(metadata, KEYS.boot)) ?? [];
+  const location = number === undefined ? undefined : readLocation(metadata, nodeId, Number(number));
+  const seen = parseRunMark(textOf(metadata, KEYS.seen));
+  return {
+    ...{ clusterId, nodeId, connection: { boot: connection[1]!, sequence: Number(connection[2]) } },
+    ...(number !== undefined && { boot: { number: Number(number), id: id! } }),
+    ...(location && { location }),
+    ...(seen && { seen }),
+  };
+}
+
+function readLocation(metadata: Metadata, nodeId: NodeId, bootNumber: number): NodeLocation | undefined {
+  const [host = '', peerPort, managerPort] = textOf(metadata, KEYS.location).split(' ');
+  const location = { nodeId, bootNumber, host, peerPort: Number(peerPort), managerPort: Number(managerPort) };
+  return isValidLocation(location) ? location : undefined;
+}
+
+function otherNode(here: NodeId, expected: NodeId | string): string {
+  return `node ${here} answers at the address of node ${expected}`;
+}
+
+function preconditionFailed(details: string) {
+  return { kind: 'refused', refusal: { code: status.FAILED_PRECONDITION, details } } as const;
+}
+
+function textOf(metadata: Metadata, key: string): string {
+  const [value] = metadata.get(key);
+  return typeof value === 'string' ? value : '';
+}

@@ -1,0 +1,318 @@
+/**
+ * Settings of a process: one YAML file, and for every key of it a flag and an environment variable.
+ *
+ *   schema key `bootstrapNodes`  =  YAML `bootstrap-nodes`  =  `--bootstrap-nodes`  =  `TALUS_BOOTSTRAP_NODES`
+ *
+ * A flag beats the environment, that beats the file, that beats the default. Every complaint names the key, where the value
+ * came from, the value, and what was expected; a key that is not known is refused with the nearest one that is.
+ *
+ * A key with `.meta({ secret: true })` is never a flag and never in the YAML file, where others may read it: it comes from
+ * its environment variable, or from a file of its own that `<key>-file` names (a key, flag and variable like any other). A schema
+ * that has `<key>File`, too, is told there which file it was.
+ *
+ * Keys that end in `dir` or `file` are paths. Kubernetes sets `TALUS_PORT=tcp://10.0.0.7:9221` in every pod beside a Service that is
+ * called talus: such a value is nobody's setting, and is passed over with a note.
+ */
+import { readFileSync } from 'node:fs';
+import type { Command } from 'commander';
+import { isMap, isScalar, LineCounter, parseDocument } from 'yaml';
+import { z } from 'zod';
+import { decodeText, filledPath, isText, plainBlanks, readSecretFile, sizeOf } from './config-parsing.js';
+
+/** An error of one line for the person who wrote the setting. */
+export class ConfigError extends Error {
+  override readonly name = 'ConfigError';
+}
+
+export interface ConfigSources {
+  /** Path of the YAML file. */
+  readonly file?: string | undefined;
+  /** What the file will hold that isn't written yet. */
+  readonly text?: string;
+  /** Flags by schema key, as commander gives them; undefined means not given. */
+  readonly flags?: Readonly<Record<string, unknown>>;
+  readonly env?: Readonly<Record<string, string | undefined>>;
+  /** Told what was passed over: one line for the log. */
+  readonly note?: (line: string) => void;
+}
+
+/** What JSON Schema says of a key: enough to read text, to complain and to describe. */
+interface KeyFacts {
+  readonly type?: string;
+  readonly enum?: readonly string[];
+  readonly minimum?: number;
+  readonly maximum?: number;
+  readonly default?: unknown;
+  readonly description?: string;
+  readonly secret?: boolean;
+  readonly unit?: 'bytes';
+}
+
+/** The text of each value, by the file's own name of its key, and where it stands. */
+type Written = ReadonlyMap<string, Given>;
+
+interface Given {
+  readonly value: unknown;
+  /** Where it came from, for messages. */
+  readonly from: string;
+  /** The file that a secret was read from. */
+  readonly secretFile?: string;
+}
+
+/** Schemas whose numeric defaults may be too large for this machine. `upperBounds` gets the values that were given, and returns bounds by key. */
+export const boundedDefaults = z.registry<{
+  upperBounds(given: Readonly<Record<string, unknown>>): Readonly<Record<string, number>>;
+}>();
+
+export function loadConfig<Schema extends z.ZodObject>(
+  schema: Schema,
+  sources: ConfigSources,
+): z.output<Schema> {
+  const file = readConfigFile(schema, sources);
+  const values: Record<string, unknown> = {};
+  for (const key of keysOf(schema)) {
+    const facts = factsOf(schema, key);
+    const given = facts.secret ? givenSecret(key, sources, file) : givenPlain(key, sources, file, facts);
+    if (given) values[key] = checked(schema, key, facts, given);
+    if (given?.secretFile && `${key}File` in schema.shape) values[`${key}File`] = given.secretFile;
+  }
+  for (const [key, bound] of Object.entries(boundedDefaults.get(schema)?.upperBounds(values) ?? {}))
+    values[key] ??= Math.min(bound, factsOf(schema, key).default as number);
+  const parsed = schema.safeParse(values);
+  if (parsed.success) return parsed.data;
+  const issue = parsed.error.issues[0]!;
+  const key = issue.path[0] === undefined ? 'the settings' : kebab(String(issue.path[0]));
+  const isMissing = issue.code === 'invalid_type' && !(String(issue.path[0]) in values);
+  throw new ConfigError(
+    isMissing ? `${key} is required (${waysToSet(String(issue.path[0]))})` : `${key}: ${issue.message}`,
+  );
+}
+
+/** Adds `--config` and one option for each key of the schema. */
+export function addConfigOptions(command: Command, schema: z.ZodObject): Command {
+  command.option('--config <file>', 'YAML file with the settings below');
+  for (const key of keysOf(schema)) {
+    const facts = factsOf(schema, key);
+    const name = facts.secret ? `${kebab(key)}-file` : kebab(key);
+    // A boolean may stand alone; text is checked by loadConfig, with the other sources.
+    const placeholder = facts.type === 'boolean' ? '[true|false]' : `<${placeholderOf(key, facts)}>`;
+    const flag = `--${name} ${placeholder}`;
+    if (facts.type === 'array') command.option(flag, describe(facts), collect);
+    else command.option(flag, describe(facts));
+  }
+  return command;
+}
+
+/** Reads an option that is a list. Its items may also be given one at a time: `--pm a:9300 --pm b:9300`. */
+export function collect(text: string, before: readonly string[] = []): readonly string[] {
+  return [...before, ...itemsOf(text)];
+}
+
+/** Neither addresses nor names hold blanks. */
+function itemsOf(text: string): readonly string[] {
+  return text.split(/[\s,]+/).filter((item) => item !== '');
+}
+
+/** What can be set. A secret's file is the secret's own way to be set, also where the schema wants to know which file it was. */
+function keysOf(schema: z.ZodObject): readonly string[] {
+  const keys = Object.keys(schema.shape);
+  return keys.filter((key) => !(key.endsWith('File') && keys.includes(key.slice(0, -'File'.length))));
+}
+
+export function kebab(key: string): string {
+  return key.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
+}
+
+export function environmentName(key: string): string {
+  return `TALUS_${kebab(key).replaceAll('-', '_').toUpperCase()}`;
+}
+
+function readConfigFile(schema: z.ZodObject, sources: ConfigSources): Written {
+  const { file: path, text } = sources;
+  if (path === undefined) return new Map();
+  const written = writtenIn(path, plainBlanks(text ?? readText(path)));
+  const known = Object.keys(schema.shape).map((key) => (factsOf(schema, key).secret ? `${key}File` : key));
+  for (const name of written.keys()) refuseUnknown(path, name, known.map(kebab), schema);
+  return written;
+}
+
+/** All values are texts, as those of flags: YAML would make 1.1 of a zone that is called 1.10. */
+function writtenIn(path: string, text: string): Written {
+  const lineCounter = new LineCounter();
+  const document = parseDocument(text, { schema: 'failsafe', customTags: ['null'], lineCounter });
+  const [error] = document.errors;
+  if (error !== undefined) throw new ConfigError(`${path}: not YAML: ${firstLine(error)}`);
+  const { contents } = document;
+  const values: unknown = document.toJS();
+  if (values === null || values === '') return new Map();
+  if (!isMap(contents)) throw new ConfigError(`${path}: expected "key: value" lines`);
+  const lines = new Map(
+    contents.items.map(({ key }) => [
+      String(key),
+      lineCounter.linePos(isScalar(key) ? (key.range?.[0] ?? 0) : 0).line,
+    ]),
+  );
+  return new Map(
+    Object.entries(values as object).map(([name, value]) => [
+      name,
+      { value, from: `${path}, line ${lines.get(name)}` },
+    ]),
+  );
+}
+
+function refuseUnknown(path: string, name: string, known: readonly string[], schema: z.ZodObject): void {
+  if (known.includes(name)) return;
+  const secret = Object.keys(schema.shape).find((key) => kebab(key) === name);
+  if (secret)
+    throw new ConfigError(`${path}: ${name} is a secret and is not written here: ${waysToSet(secret, true)}`);
+  const nearest = [...known].sort((a, b) => editDistance(a, name) - editDistance(b, name))[0];
+  throw new ConfigError(`${path}: unknown key ${name}${nearest ? `, did you mean ${nearest}?` : ''}`);
+}
+
+const SERVICE_LINK = /^(tcp|udp|sctp):\/\//;
+
+function givenPlain(
+  key: string,
+  sources: ConfigSources,
+  file: Written,
+  facts: KeyFacts = {},
+): Given | undefined {
+  const flag = sources.flags?.[key];
+  // A list goes on as it was typed, which is how messages show it.
+  if (flag !== undefined)
+    return { value: Array.isArray(flag) ? flag.join(',') : flag, from: `--${kebab(key)}` };
+  const name = environmentName(key);
+  const variable = sources.env?.[name];
+  if (variable !== undefined && facts.type === 'integer' && SERVICE_LINK.test(variable))
+    sources.note?.(`${name}=${variable} is passed over: Kubernetes sets it for a Service of that name`);
+  else if (variable !== undefined) return { value: variable, from: name };
+  return file.get(kebab(key));
+}
+
+function givenSecret(key: string, sources: ConfigSources, file: Written): Given | undefined {
+  const variable = environmentName(key);
+  const path = givenPlain(`${key}File`, sources, file);
+  const inEnvironment = sources.env?.[variable];
+  const flagWins = path?.from.startsWith('--') ?? false;
+  // A file of variables may have come from Windows.
+  if (inEnvironment !== undefined && !flagWins)
+    return { value: inEnvironment.replace(/\r$/, ''), from: variable };
+  if (path === undefined) return undefined;
+  const secretFile = pathOf(`${key}File`, path);
+  const secret = reading(secretFile, () => readSecretFile(secretFile));
+  // No token holds blanks, and a password may.
+  if (key.endsWith('Token')) return { value: secret.trim(), from: secretFile, secretFile };
+  if (secret !== secret.trim())
+    sources.note?.(`${secretFile} has blanks at an end, which are taken for a part of the password`);
+  return { value: secret, from: secretFile, secretFile };
+}
+
+/** With what a shell would have filled in; refused like any wrong value when there is more. */
+function pathOf(key: string, { value, from }: Given): string {
+  try {
+    return filledPath(String(value));
+  } catch (why) {
+    throw new ConfigError(
+      `${kebab(key)} (from ${from}): ${JSON.stringify(value)} is not valid, expected ${(why as Error).message}`,
+    );
+  }
+}
+
+function checked(schema: z.ZodObject, key: string, facts: KeyFacts, given: Given): unknown {
+  const value = typeof given.value === 'string' ? fromText(key, given, facts) : given.value;
+  const field = schema.shape[key] as z.ZodType;
+  const parsed = field.safeParse(value);
+  if (parsed.success && isText(given.value)) return value;
+  const shown = facts.secret ? 'its value' : JSON.stringify(given.value);
+  // In a list a single item is wrong, and only its own rule can say why.
+  const rule = Array.isArray(value) ? undefined : expectation(facts);
+  const isMissing = given.value === null || given.value === '';
+  const broken = parsed.success ? 'text in UTF-8' : (rule ?? parsed.error.issues[0]!.message);
+  const expected = isMissing && rule === undefined ? 'a value' : broken;
+  throw new ConfigError(`${kebab(key)} (from ${given.from}): ${shown} is not valid, expected ${expected}`);
+}
+
+/** Read as the schema's type when it looks like it, and left to be refused when not. */
+function fromText(key: string, given: Given, facts: KeyFacts): unknown {
+  if (facts.secret) return given.value;
+  const text = String(given.value).trim();
+  const isNumber = facts.type === 'integer' || facts.type === 'number';
+  if (isNumber && /^[-+]?[\d.]/.test(text) && !Number.isNaN(Number(text))) return Number(text);
+  if (facts.unit === 'bytes') return sizeOf(text) ?? text;
+  if (facts.type === 'boolean') return BOOLEANS[text.toLowerCase()] ?? text;
+  if (facts.type === 'array') return itemsOf(text);
+  return /(Dir|File)$/.test(key) ? pathOf(key, { ...given, value: text }) : text;
+}
+
+const BOOLEANS: Readonly<Record<string, boolean>> = {
+  ...{ true: true, yes: true, on: true },
+  ...{ false: false, no: false, off: false },
+};
+
+function factsOf(schema: z.ZodObject, key: string): KeyFacts {
+  return z.toJSONSchema(schema.shape[key] as z.ZodType, { io: 'input', unrepresentable: 'any' }) as KeyFacts;
+}
+
+/** Undefined when only the schema's own message can tell. */
+function expectation(facts: KeyFacts): string | undefined {
+  if (facts.enum) return `one of ${facts.enum.join(', ')}`;
+  if (facts.type === 'boolean') return 'true or false';
+  if (facts.type === 'array') return 'a list';
+  if (facts.type !== 'integer' && facts.type !== 'number') return undefined;
+  const ofBytes = facts.unit === 'bytes' ? 'a size in bytes, or one like 64mb' : undefined;
+  const noun = ofBytes ?? (facts.type === 'integer' ? 'an integer' : 'a number');
+  const { minimum, maximum } = facts;
+  const isUnbounded = maximum === undefined || maximum === Number.MAX_SAFE_INTEGER;
+  if (minimum !== undefined && !isUnbounded) return `${noun} from ${minimum} to ${maximum}`;
+  return minimum === undefined ? noun : `${noun}, at least ${minimum}`;
+}
+
+function describe(facts: KeyFacts): string {
+  const fallback = [facts.default ?? ''].flat().join(',');
+  const secret = facts.secret ? 'file that holds: ' : '';
+  return `${secret}${facts.description ?? ''}${fallback === '' ? '' : ` (default ${fallback})`}`;
+}
+
+function placeholderOf(key: string, facts: KeyFacts): string {
+  if (facts.secret || key.endsWith('File')) return 'file';
+  if (key.endsWith('Dir')) return 'folder';
+  if (facts.enum) return facts.enum.join('|');
+  if (facts.unit === 'bytes') return 'size';
+  if (facts.type === 'integer' || facts.type === 'number') return 'number';
+  return facts.type === 'array' ? 'a,b,...' : 'text';
+}
+
+function waysToSet(key: string, isSecret = false): string {
+  if (isSecret) return `use ${kebab(key)}-file or ${environmentName(key)}`;
+  return `--${kebab(key)}, ${environmentName(key)} or the key in the --config file`;
+}
+
+function readText(path: string): string {
+  return reading(path, () => decodeText(readFileSync(path)));
+}
+
+function reading(path: string, read: () => string): string {
+  try {
+    return read();
+  } catch (error) {
+    throw new ConfigError(`cannot read ${path}: ${firstLine(error)}`);
+  }
+}
+
+function firstLine(error: unknown): string {
+  return (error instanceof Error ? error.message : String(error)).split('\n')[0]!;
+}
+
+/** Levenshtein's: insertions, deletions and replacements that turn one into the other. */
+function editDistance(from: string, to: string): number {
+  let row = Array.from({ length: to.length + 1 }, (_, index) => index);
+  for (let i = 1; i <= from.length; i++) {
+    const next = [i];
+    for (let j = 1; j <= to.length; j++) {
+      const replaced = row[j - 1]! + (from[i - 1] === to[j - 1] ? 0 : 1);
+      next.push(Math.min(replaced, row[j]! + 1, next[j - 1]! + 1));
+    }
+    row = next;
+  }
+  return row[to.length]!;
+}

@@ -1,0 +1,279 @@
+/**
+ * Converts replies into Lua values, and Lua values into replies.
+ *
+ * A script gets replies in the form of RESP2 unless it asks for RESP3 (`redis.setresp`), whatever protocol its client uses.
+ */
+import { formatDouble } from '../resp/number.js';
+import { array, error, integer, latin1, map, NULL, type Reply, simple } from '../resp/reply.js';
+import { longOf } from './libraries/numbers.js';
+import type { Host } from './lua-host.js';
+import { type LuaState, TYPE } from './vm/lua-vm.js';
+
+type Entries = readonly (readonly [Reply, Reply])[];
+
+/** Steps that an element costs beside the text that it holds. */
+const ELEMENT_STEPS = 30;
+
+export function pushReply(host: Host, state: LuaState, reply: Reply): void {
+  const { vm, protocol } = host;
+  const { lua } = vm;
+  vm.charge(ELEMENT_STEPS);
+  switch (reply.kind) {
+    case 'latin1':
+      return vm.pushText(state, reply.text);
+    case 'bulk':
+    case 'raw':
+      return vm.pushBytes(state, reply.bytes);
+    case 'integer':
+      return lua.lua_pushnumber(state, Number(reply.value));
+    case 'null':
+      return protocol === 3 ? lua.lua_pushnil(state) : lua.lua_pushboolean(state, 0);
+    case 'simple':
+      return pushWord(host, state, 'ok', reply.text);
+    case 'error':
+      return pushError(host, state, reply.text, true);
+    case 'array':
+    case 'push':
+      return pushItems(host, state, reply.items);
+    case 'either':
+      return pushReply(host, state, protocol === 3 ? reply.resp3 : reply.resp2);
+    default:
+      return protocol === 3 ? pushNewer(host, state, reply) : pushOlder(host, state, reply);
+  }
+}
+
+type Newer = Extract<Reply, { kind: 'set' | 'map' | 'pairs' | 'keyed' | 'double' | 'boolean' | 'verbatim' }>;
+
+/** Pushes a reply of a kind that RESP2 doesn't have, in RESP2's form. */
+function pushOlder(host: Host, state: LuaState, reply: Newer): void {
+  const { vm } = host;
+  switch (reply.kind) {
+    case 'set':
+      return pushItems(host, state, reply.items);
+    case 'map':
+    case 'pairs':
+      return pushItems(host, state, reply.entries.flat());
+    case 'keyed':
+      return pushItems(host, state, reply.entries.map(array));
+    case 'double':
+      return vm.pushText(state, reply.text ?? formatDouble(reply.value));
+    case 'boolean':
+      return vm.lua.lua_pushnumber(state, reply.value ? 1 : 0);
+    case 'verbatim':
+      return vm.pushBytes(state, reply.bytes);
+  }
+}
+
+function pushNewer(host: Host, state: LuaState, reply: Newer): void {
+  const { vm } = host;
+  const { lua } = vm;
+  if (reply.kind === 'boolean') return lua.lua_pushboolean(state, reply.value ? 1 : 0);
+  if (reply.kind === 'pairs') return pushItems(host, state, reply.entries.map(array));
+  lua.lua_createtable(state, 0, 1);
+  switch (reply.kind) {
+    case 'set':
+      pushMembers(
+        host,
+        state,
+        reply.items.map((item) => [item, TRUE]),
+      );
+      return vm.setField(state, -2, 'set');
+    case 'map':
+    case 'keyed':
+      pushMembers(host, state, reply.entries);
+      return vm.setField(state, -2, 'map');
+    case 'double':
+      lua.lua_pushnumber(state, reply.value);
+      return vm.setField(state, -2, 'double');
+    case 'verbatim':
+      lua.lua_createtable(state, 0, 2);
+      vm.pushBytes(state, reply.bytes);
+      vm.setField(state, -2, 'string');
+      vm.pushText(state, reply.format);
+      vm.setField(state, -2, 'format');
+      return vm.setField(state, -2, 'verbatim_string');
+  }
+}
+
+const TRUE: Reply = { kind: 'boolean', value: true };
+
+function pushMembers(host: Host, state: LuaState, entries: Entries): void {
+  const { lua } = host.vm;
+  lua.lua_checkstack(state, 5);
+  lua.lua_createtable(state, 0, entries.length);
+  for (const [key, value] of entries) {
+    pushReply(host, state, key);
+    pushReply(host, state, value);
+    lua.lua_settable(state, -3);
+  }
+}
+
+function pushItems(host: Host, state: LuaState, items: readonly Reply[]): void {
+  const { lua } = host.vm;
+  lua.lua_checkstack(state, 4);
+  lua.lua_createtable(state, items.length, 0);
+  for (let at = 0; at < items.length; at++) {
+    pushReply(host, state, items[at]!);
+    lua.lua_rawseti(state, -2, at + 1);
+  }
+}
+
+function pushWord(host: Host, state: LuaState, name: string, text: string): void {
+  host.vm.lua.lua_createtable(state, 0, 2);
+  host.vm.pushText(state, asBytes(text));
+  host.vm.setField(state, -2, name);
+}
+
+/** Pushes a table with the error's line, as `redis.pcall` returns it. `isCounted`: it was an error of a command that ran. */
+export function pushError(host: Host, state: LuaState, text: string, isCounted = false): void {
+  pushWord(host, state, 'err', text.includes(' ') ? text : `ERR ${text}`);
+  if (!isCounted) return;
+  host.vm.lua.lua_pushboolean(state, 1);
+  host.vm.setField(state, -2, 'ignore_error_stats_update');
+}
+
+/** Converts a line, a JavaScript string, into the VM's form with one character for each byte. */
+function asBytes(text: string): string {
+  return Buffer.from(text).toString('latin1');
+}
+
+/** The reverse of `asBytes`. */
+export function asLine(bytes: string): string {
+  return Buffer.from(bytes, 'latin1').toString();
+}
+
+/** Deepest nesting of a reply: a table may contain itself. */
+const NESTING_MAX = 128;
+const TOO_DEEP = error('ERR reached lua stack limit');
+
+/** Pops the value on top of the stack, and converts it into a reply. */
+export function takeReply(host: Host, state: LuaState, depth = 0): Reply {
+  const { vm } = host;
+  const { lua } = vm;
+  if (depth === NESTING_MAX || lua.lua_checkstack(state, 4) === 0) {
+    lua.lua_settop(state, -2);
+    return TOO_DEEP;
+  }
+  vm.charge(ELEMENT_STEPS);
+  const reply = replyOf(host, state, depth);
+  lua.lua_settop(state, -2);
+  return reply;
+}
+
+function replyOf(host: Host, state: LuaState, depth: number): Reply {
+  const { vm, protocol } = host;
+  const { lua } = vm;
+  switch (lua.lua_type(state, -1)) {
+    case TYPE.string:
+      return { kind: 'bulk', bytes: vm.bytes(state, -1)! };
+    case TYPE.number:
+      return integer(whole(lua.lua_tonumber(state, -1)));
+    case TYPE.boolean: {
+      const value = lua.lua_toboolean(state, -1) === 1;
+      if (protocol === 3) return { kind: 'boolean', value };
+      return value ? integer(1) : NULL;
+    }
+    case TYPE.table:
+      return special(host, state, depth) ?? items(host, state, depth);
+    default:
+      return NULL;
+  }
+}
+
+function whole(value: number): number | bigint {
+  const cut = Math.trunc(value);
+  return Number.isSafeInteger(cut) ? cut + 0 : longOf(value);
+}
+
+/** The reply of a table with a field that names its kind. */
+function special(host: Host, state: LuaState, depth: number): Reply | undefined {
+  const { vm } = host;
+  const { lua } = vm;
+  for (const [name, type] of SPECIAL) {
+    vm.pushText(state, name);
+    lua.lua_rawget(state, -2);
+    if (lua.lua_type(state, -1) === type) {
+      const reply = specialOf(host, state, name, depth);
+      if (reply !== undefined) return reply;
+    }
+    lua.lua_settop(state, -2);
+  }
+  return undefined;
+}
+
+const SPECIAL = [
+  ['err', TYPE.string],
+  ['ok', TYPE.string],
+  ['double', TYPE.number],
+  ['big_number', TYPE.string],
+  ['verbatim_string', TYPE.table],
+  ['map', TYPE.table],
+  ['set', TYPE.table],
+] as const;
+
+/** The field's value is on top of the stack. It is popped if it was such a field. */
+function specialOf(
+  host: Host,
+  state: LuaState,
+  name: (typeof SPECIAL)[number][0],
+  depth: number,
+): Reply | undefined {
+  const { vm } = host;
+  const { lua } = vm;
+  let reply: Reply;
+  if (name === 'map' || name === 'set') return takeMembers(host, state, name, depth);
+  if (name === 'verbatim_string') {
+    const verbatim = verbatimOf(host, state);
+    if (verbatim === undefined) return undefined;
+    reply = verbatim;
+  } else if (name === 'double') {
+    reply = { kind: 'double', value: lua.lua_tonumber(state, -1) };
+  } else {
+    const text = vm.text(state, -1)!;
+    reply =
+      name === 'big_number' ? latin1(text) : name === 'err' ? error(asLine(text)) : simple(asLine(text));
+  }
+  lua.lua_settop(state, -2);
+  return reply;
+}
+
+function takeMembers(host: Host, state: LuaState, name: 'map' | 'set', depth: number): Reply {
+  const { lua } = host.vm;
+  const entries: (readonly [Reply, Reply])[] = [];
+  lua.lua_pushnil(state);
+  while (lua.lua_next(state, -2) !== 0) {
+    const value = takeReply(host, state, depth + 1);
+    lua.lua_pushvalue(state, -1);
+    entries.push([takeReply(host, state, depth + 1), value]);
+  }
+  lua.lua_settop(state, -2);
+  return name === 'map' ? map(entries) : { kind: 'set', items: entries.map(([item]) => item) };
+}
+
+function verbatimOf({ vm }: Host, state: LuaState): Reply | undefined {
+  const field = (name: string): Buffer | undefined => {
+    vm.pushText(state, name);
+    vm.lua.lua_rawget(state, -2);
+    const isText = vm.lua.lua_type(state, -1) === TYPE.string;
+    const bytes = isText ? vm.bytes(state, -1) : undefined;
+    vm.lua.lua_settop(state, -2);
+    return bytes;
+  };
+  const format = field('format');
+  const bytes = field('string');
+  if (format === undefined || bytes === undefined) return undefined;
+  return { kind: 'verbatim', format: format.toString('latin1'), bytes };
+}
+
+/** The table's items up to the first nil. */
+function items(host: Host, state: LuaState, depth: number): Reply {
+  const { lua } = host.vm;
+  const found: Reply[] = [];
+  for (;;) {
+    lua.lua_rawgeti(state, -1, found.length + 1);
+    if (lua.lua_type(state, -1) === TYPE.nil) break;
+    found.push(takeReply(host, state, depth + 1));
+  }
+  lua.lua_settop(state, -2);
+  return array(found);
+}

@@ -1,0 +1,270 @@
+/**
+ * Rewrites a WebAssembly module's code, instruction by instruction, and adds globals to it.
+ *
+ * It knows only the parts of the format that this needs: sections, function bodies, and how long each instruction is. Instructions that are added
+ * call no function that is not there, and all indexes stay what they were, so nothing else of the module has to change.
+ */
+import { invariant } from '../../util/assert.js';
+
+/** Opcodes that are looked for or written. */
+export const OP = {
+  unreachable: 0x00,
+  block: 0x02,
+  loop: 0x03,
+  if: 0x04,
+  end: 0x0b,
+  br: 0x0c,
+  return: 0x0f,
+  call: 0x10,
+  drop: 0x1a,
+  localGet: 0x20,
+  localSet: 0x21,
+  globalGet: 0x23,
+  globalSet: 0x24,
+  load8: 0x2d,
+  i32Const: 0x41,
+  i64Const: 0x42,
+  f64Const: 0x44,
+  i32Equal: 0x46,
+  i32Less: 0x48,
+  i32Greater: 0x4a,
+  f64Differs: 0x62,
+  f64Less: 0x63,
+  i32Add: 0x6a,
+  i32Subtract: 0x6b,
+  i32And: 0x71,
+  truncate: 0xaa,
+  f64OfU32: 0xb8,
+  f64OfU64: 0xba,
+  wrap: 0xa7,
+} as const;
+
+export const VOID = 0x40;
+export const I32 = 0x7f;
+export const F64 = 0x7c;
+
+export interface Instruction {
+  readonly opcode: number;
+  /** The instruction with its operands. */
+  readonly bytes: Uint8Array;
+  /** Offset of the next instruction. */
+  readonly next: number | undefined;
+  /** Number of open blocks around it, the function's own not counted. */
+  readonly depth: number;
+}
+
+export interface FunctionEdit {
+  /** Code before the first instruction. */
+  readonly entry: readonly number[];
+  /** Code before the last `end`. */
+  readonly exit: readonly number[];
+  /** Code that replaces the instruction; undefined: it stays. */
+  instruction(one: Instruction): readonly number[] | undefined;
+}
+
+export interface Rewrite {
+  /** Globals to add, exported by these names: mutable, and zero at the start. */
+  readonly globals: readonly { readonly name: string; readonly type: typeof I32 | typeof F64 }[];
+  /** `instruction` is called for these opcodes only. */
+  readonly opcodes: readonly number[];
+  edit(functionIndex: number): FunctionEdit;
+}
+
+const SECTION = { import: 2, global: 6, export: 7, code: 10 } as const;
+const HEAD_BYTES = 8;
+
+export function rewriteModule(module: Uint8Array, rewrite: Rewrite): Uint8Array {
+  const input = new Cursor(module, HEAD_BYTES);
+  const parts: Uint8Array[] = [module.subarray(0, HEAD_BYTES)];
+  let imported = 0;
+  let firstGlobal = 0;
+  while (input.at < module.length) {
+    const id = input.byte();
+    const length = input.unsigned();
+    const content = module.subarray(input.at, input.at + length);
+    input.at += length;
+    let changed = content;
+    if (id === SECTION.import) imported = countImportedFunctions(content);
+    if (id === SECTION.global) {
+      firstGlobal = new Cursor(content).unsigned();
+      changed = moreGlobals(content, rewrite);
+    }
+    if (id === SECTION.export) changed = moreExports(content, rewrite, firstGlobal);
+    if (id === SECTION.code) changed = editCode(content, imported, rewrite);
+    parts.push(Uint8Array.of(id, ...unsigned(changed.length)), changed);
+  }
+  return concat(parts);
+}
+
+/** Index of the first added global. */
+export function globalCount(module: Uint8Array): number {
+  const input = new Cursor(module, HEAD_BYTES);
+  while (input.at < module.length) {
+    const id = input.byte();
+    const length = input.unsigned();
+    if (id === SECTION.global) return input.unsigned();
+    input.at += length;
+  }
+  return 0;
+}
+
+export function unsigned(value: number): number[] {
+  const bytes: number[] = [];
+  let rest = value;
+  for (; rest > 127; rest >>>= 7) bytes.push((rest & 127) | 128);
+  bytes.push(rest);
+  return bytes;
+}
+
+export function signed(value: number): number[] {
+  const bytes: number[] = [];
+  for (let rest = value; ; rest >>= 7) {
+    const low = rest & 127;
+    const isLast = rest >> 6 === 0 || rest >> 6 === -1;
+    bytes.push(isLast ? low : low | 128);
+    if (isLast) return bytes;
+  }
+}
+
+function countImportedFunctions(content: Uint8Array): number {
+  const input = new Cursor(content);
+  let functions = 0;
+  for (let left = input.unsigned(); left > 0; left--) {
+    input.skip(input.unsigned());
+    input.skip(input.unsigned());
+    invariant(input.byte() === 0, 'the module imports something else than functions');
+    input.unsigned();
+    functions++;
+  }
+  return functions;
+}
+
+function moreGlobals(content: Uint8Array, { globals }: Rewrite): Uint8Array {
+  const input = new Cursor(content);
+  const count = input.unsigned() + globals.length;
+  const added = globals.map(({ type }) => {
+    const zero = type === I32 ? [OP.i32Const, 0] : [OP.f64Const, 0, 0, 0, 0, 0, 0, 0, 0];
+    return Uint8Array.of(type, 1, ...zero, OP.end);
+  });
+  return concat([Uint8Array.from(unsigned(count)), content.subarray(input.at), ...added]);
+}
+
+function moreExports(content: Uint8Array, { globals }: Rewrite, firstGlobal: number): Uint8Array {
+  const input = new Cursor(content);
+  const count = input.unsigned() + globals.length;
+  const added = globals.map(({ name }, at) =>
+    Uint8Array.of(name.length, ...Buffer.from(name), 3, ...unsigned(firstGlobal + at)),
+  );
+  return concat([Uint8Array.from(unsigned(count)), content.subarray(input.at), ...added]);
+}
+
+function editCode(content: Uint8Array, imported: number, rewrite: Rewrite): Uint8Array {
+  const input = new Cursor(content);
+  const count = input.unsigned();
+  const parts: Uint8Array[] = [Uint8Array.from(unsigned(count))];
+  const isShown = new Uint8Array(256);
+  for (const opcode of rewrite.opcodes) isShown[opcode] = 1;
+  for (let at = 0; at < count; at++) {
+    const length = input.unsigned();
+    const body = content.subarray(input.at, input.at + length);
+    input.at += length;
+    const edited = editBody(body, rewrite.edit(imported + at), isShown);
+    parts.push(Uint8Array.from(unsigned(edited.length)), edited);
+  }
+  return concat(parts);
+}
+
+function editBody(body: Uint8Array, edit: FunctionEdit, isShown: Uint8Array): Uint8Array {
+  const input = new Cursor(body);
+  for (let groups = input.unsigned(); groups > 0; groups--) {
+    input.unsigned();
+    input.byte();
+  }
+  const parts: Uint8Array[] = [body.subarray(0, input.at), Uint8Array.from(edit.entry)];
+  let depth = 0;
+  let copied = input.at;
+  while (input.at < body.length - 1) {
+    const from = input.at;
+    const opcode = input.instruction();
+    if (opcode === OP.end) depth--;
+    if (isShown[opcode] === 1) {
+      const bytes = body.subarray(from, input.at);
+      const written = edit.instruction({ opcode, bytes, next: body[input.at], depth });
+      if (written !== undefined) {
+        parts.push(body.subarray(copied, from), Uint8Array.from(written));
+        copied = input.at;
+      }
+    }
+    if (opcode >= OP.block && opcode <= OP.if) depth++;
+  }
+  parts.push(body.subarray(copied, input.at), Uint8Array.from(edit.exit), Uint8Array.of(OP.end));
+  return concat(parts);
+}
+
+class Cursor {
+  constructor(
+    private readonly bytes: Uint8Array,
+    public at = 0,
+  ) {}
+
+  byte(): number {
+    return this.bytes[this.at++]!;
+  }
+
+  skip(count: number): void {
+    this.at += count;
+  }
+
+  unsigned(): number {
+    let value = 0;
+    for (let shift = 0; ; shift += 7) {
+      const byte = this.byte();
+      value += (byte & 127) * 2 ** shift;
+      if (byte < 128) return value;
+    }
+  }
+
+  /** Steps over an instruction with its operands. */
+  instruction(): number {
+    const opcode = this.byte();
+    const operands = OPERANDS[opcode]!;
+    if (operands < FIXED) {
+      for (let left = operands; left > 0; left--) while (this.byte() > 127);
+    } else if (operands !== SPECIAL) {
+      this.at += operands - FIXED;
+    } else if (opcode === 0x0e) {
+      for (let left = this.unsigned() + 1; left > 0; left--) this.unsigned();
+    } else {
+      // Saturating conversions have no operands; the others copy or fill memory.
+      const kind = this.unsigned();
+      if (kind > 7) this.at += kind === 10 ? 2 : 1;
+    }
+    return opcode;
+  }
+}
+
+/** Operands of each opcode: a count of numbers of variable length, or `FIXED` plus a count of bytes, or a special form. */
+const OPERANDS = new Uint8Array(256);
+const FIXED = 16;
+const SPECIAL = 255;
+for (const opcode of [0x02, 0x03, 0x04, 0x0c, 0x0d, 0x10, 0x20, 0x21, 0x22, 0x23, 0x24, 0x41, 0x42]) {
+  OPERANDS[opcode] = 1;
+}
+OPERANDS[0x11] = 2;
+// Loads and stores: alignment and offset; then the size of memory, and constants.
+OPERANDS.fill(2, 0x28, 0x3f);
+OPERANDS.fill(FIXED + 1, 0x3f, 0x41);
+OPERANDS[0x43] = FIXED + 4;
+OPERANDS[0x44] = FIXED + 8;
+OPERANDS[0x0e] = SPECIAL;
+OPERANDS[0xfc] = SPECIAL;
+
+function concat(parts: readonly Uint8Array[]): Uint8Array {
+  const all = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
+  let at = 0;
+  for (const part of parts) {
+    all.set(part, at);
+    at += part.length;
+  }
+  return all;
+}

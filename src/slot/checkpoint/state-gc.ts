@@ -1,0 +1,82 @@
+/**
+ * Removes abandoned states, in the background and in bounded steps: for example those of removed replicas, or replaced by a snapshot or FLUSHALL.
+ *
+ * A garbage row marks each state. Its rows are deleted first, synced, and the marker last: after a crash in between, the removal starts again.
+ * Left out: when and how much (checkpointer.ts, between whose batches it runs).
+ */
+
+import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
+import { firstRows, nextRows } from '../../storage/engine/rows.js';
+import { invariant } from '../../util/assert.js';
+import { nodeAreaRange, nodeKey, parseNodeKey, stateRange } from '../model/key-encoding.js';
+
+/** Rows removed in one step. */
+const CLEARED_ROWS = 1000;
+
+export class Garbage {
+  /** The state that is being cleared, and the row at which to go on. */
+  private clearing: { readonly stateId: number; readonly from: Buffer } | undefined;
+
+  constructor(
+    private readonly engine: Engine,
+    /** States that arriving snapshots are written to: not to be cleared. */
+    private readonly reserved: ReadonlySet<number>,
+  ) {}
+
+  /**
+   * Marks a new state as garbage before its first row is written, so that it is cleared if the node crashes before a pointer names it. `more` is
+   * written with the mark: the counter of state ids, so that the id is never reused. Resolves with the write that removes the mark.
+   */
+  async mark(stateId: number, more: readonly EngineWrite[]): Promise<EngineWrite> {
+    const key = nodeKey('garbage', stateId);
+    await this.engine.write([{ kind: 'put', key, value: Buffer.alloc(0) }, ...more], { sync: true });
+    return { kind: 'delete', key };
+  }
+
+  /** Clears states as long as `mayGoOn` allows, which is called before each step. */
+  async clear(mayGoOn: () => Promise<boolean>): Promise<void> {
+    for (let id = await this.next(); id !== undefined; id = await this.next()) {
+      if (!(await this.clearSome(id, mayGoOn))) return;
+      const marks = (['garbage', 'parts'] as const).map((area) => nodeKey(area, id));
+      await this.engine.write(
+        marks.map((key) => ({ kind: 'delete', key })),
+        { sync: true },
+      );
+    }
+  }
+
+  private async next(): Promise<number | undefined> {
+    // Read one more than there are reserved states: if any state may be cleared, one is among these.
+    const stateIds = await firstRows(
+      this.engine,
+      nodeAreaRange('garbage'),
+      this.reserved.size + 1,
+      parseNodeKey,
+    );
+    return stateIds.find((stateId) => !this.reserved.has(stateId));
+  }
+
+  /** Clears a part of the state. Returns whether nothing of it is left. */
+  private async clearSome(stateId: number, mayGoOn: () => Promise<boolean>): Promise<boolean> {
+    const { from, to } = stateRange(stateId);
+    // Deleted rows still cost an iterator that walks over them: go on where the last round stopped.
+    const rows = this.engine.iterate({
+      from: this.clearing?.stateId === stateId ? this.clearing.from : from,
+      to,
+      keysOnly: true,
+    });
+    const next = (): Promise<EngineWrite[]> =>
+      nextRows(rows, CLEARED_ROWS, (key) => ({ kind: 'delete', key }));
+    let batch = await next();
+    while (batch.length > 0 && (await mayGoOn())) {
+      invariant(!this.reserved.has(stateId), 'a state is cleared that a snapshot is written to', { stateId });
+      // Synced: the marker, which goes last, may not vanish before what it marks, and LevelDB promises that of no unsynced batch.
+      await this.engine.write(batch, { sync: true });
+      batch = await next();
+    }
+    await rows.close();
+    const [first] = batch;
+    this.clearing = first && { stateId, from: first.key };
+    return first === undefined;
+  }
+}

@@ -1,0 +1,137 @@
+/**
+ * Reads the engine's state of each replica when a node starts: before the binlog is replayed, because it shows which
+ * entries need no replay.
+ *
+ * Installing a snapshot writes a mark to the binlog, and then moves the pointer in the engine. After a crash in between, the mark
+ * counts: `finishInstalls` moves the pointer, before anything is cleared or opened. A mark is ignored if the state that the pointer names
+ * has reached its index.
+ */
+
+import { DamageError } from '../../storage/corruption.js';
+import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
+import { allRows } from '../../storage/engine/rows.js';
+import { u32 } from '../../util/bytes.js';
+import { pushAll } from '../../util/lists.js';
+import { metaKey, nodeAreaRange, nodeKey, parseNodeKey } from '../model/key-encoding.js';
+import { decodeMeta, type StateMeta } from '../state/record-codec.js';
+import { decodeMark, rootSwitchWrites } from './state-switch.js';
+
+export interface StoredState {
+  readonly stateId: number;
+  readonly meta: StateMeta;
+  /** The replica was made by a split: its log begins after this state, and the binlog may not have recorded that yet. */
+  readonly isFromSplit?: true;
+}
+
+/** The pointer of a replica made by a split, until its first checkpoint. Earlier versions refuse an engine with such rows. */
+export function splitPointer(stateId: number): Buffer {
+  return Buffer.concat([u32(stateId), Buffer.from([1])]);
+}
+
+export interface StoredStates {
+  readonly byReplica: ReadonlyMap<number, StoredState>;
+  /** Complete states that no pointer names: abandoned, or received and not installed. */
+  readonly unnamed: ReadonlyMap<number, StoredState>;
+  readonly lastStateId: number;
+}
+
+/** A replica as the binlog has it. */
+export interface MarkedReplica {
+  readonly replicaId: number;
+  readonly snapshot: { readonly index: number; readonly term: number; readonly mark: Buffer } | undefined;
+}
+
+export async function readStoredStates(engine: Engine): Promise<StoredStates> {
+  const pointers = (await rowsOf(engine, 'state')).map(([replicaId, value]) => {
+    return [replicaId, value.readUInt32BE(), value.length > 4] as const;
+  });
+  const metas = await metasOf(
+    engine,
+    pointers.map(([, stateId]) => stateId),
+  );
+  const byReplica = new Map<number, StoredState>();
+  for (const [replicaId, stateId, isFromSplit] of pointers) {
+    const stored = metas.get(stateId);
+    if (stored === undefined)
+      throw new DamageError(`engine: state ${stateId} of replica ${replicaId} has no meta`);
+    byReplica.set(replicaId, isFromSplit ? { ...stored, isFromSplit } : stored);
+  }
+  const garbage = (await rowsOf(engine, 'garbage')).map(([stateId]) => stateId);
+  const counter = await engine.get(nodeKey('counter', 0));
+  return {
+    byReplica,
+    unnamed: await metasOf(engine, garbage),
+    lastStateId: counter?.readUInt32BE() ?? 0,
+  };
+}
+
+/** The state that the replica goes on from: its pointer's, or that of a newer mark. */
+export function storedStateOf(states: StoredStates, replica: MarkedReplica): StoredState | undefined {
+  const pointed = states.byReplica.get(replica.replicaId);
+  const { snapshot } = replica;
+  if (snapshot === undefined || snapshot.index <= (pointed?.meta.appliedIndex ?? 0)) return pointed;
+  const marked = states.unnamed.get(decodeMark(snapshot.mark));
+  const { appliedIndex, appliedTerm } = marked?.meta ?? { appliedIndex: 0, appliedTerm: 0 };
+  // The engine may have lost the marked state: then entries are missing between the pointed state and the log, and the replica is damaged.
+  return appliedIndex === snapshot.index && appliedTerm === snapshot.term ? marked : pointed;
+}
+
+/** The index from which each replica's log must go on: 0 when the state was made by a split and the log doesn't know it yet. */
+export function appliedIn(states: StoredStates): (replica: MarkedReplica) => number {
+  return (replica) => {
+    const stored = storedStateOf(states, replica);
+    return stored === undefined || isUnbegun(replica, stored) ? 0 : stored.meta.appliedIndex;
+  };
+}
+
+/** Whether the replica was made by a split, and the binlog still lacks the mark with which its log begins. */
+export function isUnbegun({ snapshot }: Pick<MarkedReplica, 'snapshot'>, stored: StoredState): boolean {
+  return stored.isFromSplit === true && snapshot === undefined;
+}
+
+/** Moves pointers to the states that their marks name, and returns the state that each replica goes on from. */
+export async function finishInstalls(
+  engine: Engine,
+  states: StoredStates,
+  replicas: Iterable<MarkedReplica>,
+): Promise<ReadonlyMap<number, StoredState>> {
+  const byReplica = new Map(states.byReplica);
+  const batch: EngineWrite[] = [];
+  for (const replica of replicas) {
+    const { replicaId } = replica;
+    const pointed = states.byReplica.get(replicaId);
+    const stored = storedStateOf(states, replica);
+    if (stored === undefined || stored === pointed) continue;
+    pushAll(
+      batch,
+      rootSwitchWrites(replicaId, stored.stateId, pointed === undefined ? [] : [pointed.stateId]),
+    );
+    byReplica.set(replicaId, stored);
+  }
+  if (batch.length > 0) await engine.write(batch, { sync: true });
+  return byReplica;
+}
+
+/** The highest state id that a mark names: an engine that has lost its counter must not give it out for another state. */
+export function lastMarkedState(replicas: Iterable<MarkedReplica>): number {
+  let last = 0;
+  for (const { snapshot } of replicas)
+    if (snapshot !== undefined) last = Math.max(last, decodeMark(snapshot.mark));
+  return last;
+}
+
+async function rowsOf(engine: Engine, area: 'state' | 'garbage'): Promise<[id: number, value: Buffer][]> {
+  const rows = await allRows(engine, nodeAreaRange(area));
+  return rows.map(([key, value]) => [parseNodeKey(key), value]);
+}
+
+/** States that have a meta row. */
+async function metasOf(engine: Engine, stateIds: readonly number[]): Promise<Map<number, StoredState>> {
+  const rows = await engine.getMany(stateIds.map(metaKey));
+  const found = new Map<number, StoredState>();
+  stateIds.forEach((stateId, i) => {
+    const bytes = rows[i];
+    if (bytes !== undefined) found.set(stateId, { stateId, meta: decodeMeta(bytes) });
+  });
+  return found;
+}

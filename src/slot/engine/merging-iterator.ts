@@ -1,0 +1,122 @@
+/** Reads several ranges of an engine as one, for range-mapped-engine.ts: sources one after the other, and the ranges of a source merged by key. */
+import type { Engine, EngineIterator, EngineRange } from '../../storage/engine/engine.js';
+
+export interface Source {
+  /** Rows of several ranges are merged by their keys, ignoring the state id (the first four bytes). */
+  readonly ranges: readonly EngineRange[];
+  /** One filter for each range; without it all rows are kept. */
+  readonly keeps?: readonly ((key: Buffer) => boolean)[];
+}
+
+type Row = readonly [key: Buffer, value: Buffer];
+
+/** Rows read from a range at a time, when several are merged. */
+const STEP_ROWS = 100;
+
+export class RowsInOrder implements EngineIterator {
+  /** All iterators are made at once, because a view must know all of its ranges before the next write. */
+  private readonly sources: readonly SourceRows[];
+  private at = 0;
+
+  constructor(
+    engine: Pick<Engine, 'iterate'>,
+    sources: readonly Source[],
+    private readonly named: (key: Buffer) => Buffer,
+  ) {
+    this.sources = sources.map((source) => new SourceRows(engine, source));
+  }
+
+  async next(count: number): Promise<readonly Row[]> {
+    for (; this.at < this.sources.length; this.at++) {
+      const rows = await this.sources[this.at]!.next(count);
+      if (rows.length > 0) return rows.map(([key, value]) => [this.named(key), value]);
+    }
+    return [];
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.sources.map((source) => source.close()));
+  }
+}
+
+class SourceRows {
+  private readonly cursors: readonly Cursor[];
+
+  private readonly isBackwards: boolean;
+
+  constructor(engine: Pick<Engine, 'iterate'>, { ranges, keeps }: Source) {
+    this.cursors = ranges.map((range, i) => new Cursor(engine.iterate(range), keeps?.[i]));
+    this.isBackwards = ranges[0]?.isBackwards === true;
+  }
+
+  /** The next rows; empty only at the end. */
+  async next(count: number): Promise<readonly Row[]> {
+    const [first] = this.cursors;
+    if (this.cursors.length === 1) return first!.take(count);
+    const rows: Row[] = [];
+    while (rows.length < count) {
+      // Return the rows found so far rather than wait for the engine.
+      if (rows.length > 0 && this.cursors.some(({ isEmpty }) => isEmpty)) break;
+      for (const cursor of this.cursors) await cursor.fill();
+      const heads = this.cursors.filter(({ head }) => head !== undefined).sort(byHead);
+      const next = this.isBackwards ? heads.at(-1) : heads[0];
+      if (next === undefined) break;
+      rows.push(next.shift());
+    }
+    return rows;
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.cursors.map((cursor) => cursor.close()));
+  }
+}
+
+class Cursor {
+  private rows: readonly Row[] = [];
+  private at = 0;
+  private isOver = false;
+
+  constructor(
+    private readonly cursor: EngineIterator,
+    private readonly keeps: ((key: Buffer) => boolean) | undefined,
+  ) {}
+
+  /** True when no row is in memory and there may be more to read. */
+  get isEmpty(): boolean {
+    return this.head === undefined && !this.isOver;
+  }
+
+  get head(): Row | undefined {
+    return this.rows[this.at];
+  }
+
+  shift(): Row {
+    return this.rows[this.at++]!;
+  }
+
+  /** Reads until there is a row, or the range has ended. */
+  async fill(count = STEP_ROWS): Promise<void> {
+    while (this.isEmpty) {
+      const rows = await this.cursor.next(count);
+      this.isOver = rows.length === 0;
+      this.rows = this.keeps === undefined ? rows : rows.filter(([key]) => this.keeps!(key));
+      this.at = 0;
+    }
+  }
+
+  async take(count: number): Promise<readonly Row[]> {
+    await this.fill(count);
+    const { rows } = this;
+    this.rows = [];
+    this.at = 0;
+    return rows;
+  }
+
+  close(): Promise<void> {
+    return this.cursor.close();
+  }
+}
+
+function byHead(one: Cursor, other: Cursor): number {
+  return Buffer.compare(one.head![0].subarray(4), other.head![0].subarray(4));
+}

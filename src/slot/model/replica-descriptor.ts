@@ -1,0 +1,112 @@
+/**
+ * A replica's identity: written to the binlog, synced, before the replica sends its first message.
+ *
+ * A MemberId is `incarnation * 2^32 + nodeId`: the node can be read from it, and a replica that comes back to a
+ * node it once left is another member.
+ */
+
+import { lostCommitsReason } from '../../cluster/lost-commits.js';
+import type { Configuration, Index, MemberId } from '../../raft/message.js';
+import { DamageError } from '../../storage/corruption.js';
+import { ByteReader, ByteWriter, FormatError, ofHalves, small } from '../../util/bytes.js';
+import { decodeList } from './list-codec.js';
+
+/** The base version. Flags are added to it: 1 if the group is async, 2 if its table is by range. */
+const VERSION = 1;
+const [ASYNC, BY_RANGE] = [1, 2];
+const NODE_IDS = 4294967296;
+
+export interface ReplicaDescriptor {
+  readonly groupId: number;
+  readonly tableId: number;
+  readonly slot: number;
+  readonly memberId: MemberId;
+  /** The group's initial voters; empty for a learner that the leader added later. */
+  readonly voters: readonly MemberId[];
+  /** Whether the group's leader answers writes after its own append. */
+  readonly isAsync?: boolean;
+  /** Whether the table's keys lie in the order of their names. */
+  readonly isByRange?: boolean;
+}
+
+export function memberOf(nodeId: number, incarnation: number): MemberId {
+  return ofHalves(incarnation, nodeId);
+}
+
+export function nodeOf(member: MemberId): number {
+  return small(member % NODE_IDS);
+}
+
+/** The distance from `from` forward to `to` in the ring of node ids. */
+export function ringDistance(from: number, to: number): number {
+  return (to - from + NODE_IDS) % NODE_IDS;
+}
+
+/** Initial voters have incarnation 0. */
+export function incarnationOf(member: MemberId): number {
+  return Math.floor(member / NODE_IDS);
+}
+
+/** The error for a member whose log lacks an entry that it has acknowledged: its disk has lost synced data (raft/ready.ts). */
+export function forgotten(
+  acknowledged: Index,
+  { lastIndex, term }: { lastIndex: Index; term: number },
+): DamageError {
+  const what = `the leader of term ${term} has seen entry ${acknowledged} acknowledged here`;
+  return new DamageError(`${what}, the log ends at ${lastIndex}`);
+}
+
+/** The error for a replica whose leader lacks entries that the replica knows to be committed. */
+export function lostCommits(
+  index: Index,
+  { commitIndex, term }: { commitIndex: Index; term: number },
+): DamageError {
+  return new DamageError(lostCommitsReason(index, commitIndex, term));
+}
+
+/** The configuration before the group's first entry. */
+export function initialConfiguration({ voters }: Pick<ReplicaDescriptor, 'voters'>): Configuration {
+  return { voters, votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
+}
+
+export function encodeDescriptor(descriptor: ReplicaDescriptor): Buffer {
+  const out = new ByteWriter();
+  const { isAsync, isByRange } = descriptor;
+  out.u8(VERSION + (isAsync ? ASYNC : 0) + (isByRange ? BY_RANGE : 0));
+  out
+    .varint(descriptor.groupId)
+    .varint(descriptor.tableId)
+    .varint(descriptor.slot)
+    .varint(descriptor.memberId);
+  out.varint(descriptor.voters.length);
+  for (const voter of descriptor.voters) out.varint(voter);
+  return out.finish();
+}
+
+export function decodeDescriptor(bytes: Buffer): ReplicaDescriptor {
+  const input = new ByteReader(bytes);
+  const more = input.u8() - VERSION;
+  if (more < 0 || more > ASYNC + BY_RANGE) throw new FormatError(`birth version ${VERSION + more}`);
+  const groupId = input.varint();
+  const tableId = input.varint();
+  const slot = input.varint();
+  const memberId = input.varint();
+  const voters = decodeList(input, () => input.varint());
+  input.end();
+  return {
+    groupId,
+    tableId,
+    slot,
+    memberId,
+    voters,
+    ...kindOf((more & ASYNC) !== 0, (more & BY_RANGE) !== 0),
+  };
+}
+
+/** The properties that a group gets from its table, and that never change. */
+export function kindOf(
+  isAsync: boolean,
+  isByRange: boolean,
+): Pick<ReplicaDescriptor, 'isAsync' | 'isByRange'> {
+  return { ...(isAsync && { isAsync }), ...(isByRange && { isByRange }) };
+}

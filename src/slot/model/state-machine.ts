@@ -1,0 +1,48 @@
+/** The state machine that a slot runs. The slot itself doesn't know what commands mean: commands/core/state-machine.ts implements this. */
+import type { Step } from './internal-commands.js';
+import type { ReadContext, Txn, View, WriteContext } from './txn.js';
+
+export type Argv = readonly Buffer[];
+
+export interface StateMachine<R> {
+  read(view: View, argv: Argv, ctx: ReadContext): R;
+  /** `failed`: the command was refused or its handler threw; its effects are dropped, on every replica alike, and the reply is an error. */
+  apply(txn: Txn, argv: Argv, ctx: WriteContext): { readonly reply: R; readonly failed: boolean };
+  /** These two run a step of a unit, a split or a merge. A step never fails. */
+  readStep(view: View, step: Step): R;
+  applyStep(txn: Txn, step: Step): R;
+  /** Announces that the next `commands` commands form one transaction. */
+  begin?(commands: number): void;
+  /** The keys that a command will touch, as far as its arguments show; they are loaded together. */
+  keys(argv: Argv): readonly Buffer[];
+  /** The keys that the command only reads. */
+  keysRead?(argv: Argv): readonly Buffer[];
+  /** For a write that may change nothing: the name under which the results of its trials are remembered (slot/read-only-fast-path.ts). */
+  mayOnlyRead?(argv: Argv): string | undefined;
+  /** Whether a logged command also returns data that it has read. */
+  readsToo?(argv: Argv): boolean;
+  /** The cost of a command, counted in arguments, for commands whose single arguments may hold much. Default: the number of arguments. */
+  weight?(argv: Argv): number;
+  /** Rules for blocking commands (slot/blocked/blocked-clients.ts). Running one as a read shows whether there is anything for it. */
+  readonly waiting?: WaitingRules<R>;
+}
+
+/** What a command waits for. */
+export interface Wanted {
+  readonly keys: readonly Buffer[];
+  /** Clients with the same queue compete for the same elements; clients of different queues don't. */
+  readonly queue: string;
+  /** Most elements that the command takes; 0: it takes none away from other clients. */
+  readonly takes: number;
+  /** True if the command changes nothing, so that its reply as a read is final. */
+  readonly isRead: boolean;
+}
+
+export interface WaitingRules<R> {
+  wanted(argv: Argv): Wanted;
+  /** How many elements one of its keys holds for the command. */
+  stock(view: View, argv: Argv, key: Buffer): number;
+  /** The reply of a command that found nothing. */
+  readonly nothing: R;
+  isNothing(reply: R): boolean;
+}

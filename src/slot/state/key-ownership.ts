@@ -1,0 +1,79 @@
+/** Which of its table's keys a state owns, and the split or merge that is under way, as read from its internal records. */
+
+import type { InternalChanges, InternalRecords } from '../model/internal-records.js';
+import type { Interval } from '../model/position.js';
+import {
+  decodeInterval,
+  decodeMergeTarget,
+  decodeNewSlot,
+  decodeNumber,
+  EXPECTED_SOURCE,
+  INITIAL_INTERVAL,
+  INTERVAL,
+  LIVES,
+  MERGE_SOURCE,
+  MERGE_TARGET,
+  type MergeTarget,
+  NEW_SLOT,
+  type NewSlot,
+} from '../model/range-records.js';
+import type { Survey } from './split-key-count.js';
+
+const NAMES = [INTERVAL, NEW_SLOT, MERGE_TARGET, MERGE_SOURCE, LIVES, EXPECTED_SOURCE, INITIAL_INTERVAL];
+
+export class OwnKeys {
+  /** The interval of keys that it had when its table was created; undefined when the table has no other slots. */
+  initialInterval: Interval | undefined;
+  /**
+   * Whether `all` comes from the log, and is therefore the same on every replica. Otherwise it comes from the node's topology, which on a
+   * lagging replica may already reflect a later split or merge.
+   */
+  isLogged = false;
+  /** The interval after the last split or merge, if any. */
+  interval: Interval | undefined;
+  /** The slot that a split makes, until its rows are handed over. */
+  newSlot: NewSlot | undefined;
+  /** The merged group whose keys this state has to take in. */
+  mergeSource: number | undefined;
+  /** The group that will be merged into this one. */
+  expectedSource: number | undefined;
+  /** The group that has taken over its keys, or is about to. */
+  mergeTarget: MergeTarget | undefined;
+  /** Set on the leader while it counts the keys that a split would take away. */
+  survey: Survey | undefined;
+  /** Added to the log's index to number the generations of large keys. */
+  livesBefore = 0;
+
+  /** The slot's present interval. */
+  get all(): Interval | undefined {
+    return this.interval ?? this.initialInterval;
+  }
+
+  /** True while this slot is being merged away, and the target doesn't have all its keys yet. */
+  get isLeaving(): boolean {
+    return this.mergeTarget?.hasAll === false;
+  }
+
+  /** True while keys have to be handed over or taken in: that comes first. */
+  get isChanging(): boolean {
+    return this.newSlot !== undefined || this.mergeSource !== undefined;
+  }
+
+  follow(changes: InternalChanges, internal: InternalRecords): void {
+    if (NAMES.some((name) => changes.has(name))) this.read(internal);
+  }
+
+  read(internal: InternalRecords): void {
+    const [interval, newSlot, mergeTarget, mergeSource, lives, expectedSource, initial] = NAMES.map((name) =>
+      internal.get(name),
+    );
+    this.interval = interval && decodeInterval(interval);
+    if (initial !== undefined) this.initialInterval = decodeInterval(initial);
+    this.isLogged = (interval ?? initial) !== undefined;
+    this.newSlot = newSlot && decodeNewSlot(newSlot);
+    this.mergeTarget = mergeTarget && decodeMergeTarget(mergeTarget);
+    this.mergeSource = mergeSource && decodeNumber(mergeSource);
+    this.expectedSource = expectedSource && decodeNumber(expectedSource);
+    this.livesBefore = lives === undefined ? 0 : decodeNumber(lives);
+  }
+}

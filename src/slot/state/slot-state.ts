@@ -1,0 +1,402 @@
+/**
+ * One slot's state in memory, over its part of the engine: the buffer pool of records and of large collections' pages.
+ *
+ * Invariants:
+ * - `cachedRecords` holds every key that the engine does not hold as it is now: `dirty` (changed since the last freeze) and
+ *   `frozen` (being written by a checkpoint) are subsets of it. Those are never evicted.
+ * - `complete`: a key without a cached record does not exist. True for an empty state, until something is evicted.
+ * - `keys`, `expiry` and the cached records change together, and only between the runs of handlers (see view.ts).
+ * - A cleared state moves to a new stateId in memory at once; the engine follows with the next checkpoint, in whose
+ *   batch the pointer switches. The old id becomes garbage, cleared in the background (slot/checkpoint/checkpointer.ts).
+ */
+
+import type { Engine } from '../../storage/engine/engine.js';
+import { invariant } from '../../util/assert.js';
+import type { InternalChanges, InternalRecords } from '../model/internal-records.js';
+import { nameOf, recordKey } from '../model/key-encoding.js';
+import type { Interval } from '../model/position.js';
+import { isBefore } from '../model/position.js';
+import type { KeyRecord, ScanPosition, Walk } from '../model/txn.js';
+import { BODY_LIMITS, type BodyLimits } from '../model/value-body.js';
+import { KeyLocks } from '../txn/key-locks.js';
+import {
+  type Due,
+  type DueVerdict,
+  EXPIRIES_KEPT,
+  type ExpiryWindow,
+  readExpiries,
+} from './expiry/expiry-window.js';
+import { LongestLived } from './expiry/longest-lived-key.js';
+import { OwnKeys } from './key-ownership.js';
+import {
+  type CachedRecord,
+  cachedBytes,
+  dueOf,
+  generationOf,
+  type KeptRecord,
+  keep,
+} from './pool/cached-record.js';
+import { DirtyRecords } from './pool/dirty-records.js';
+import { type FrozenPages, type PageOfGeneration, PagePool, type Pinned } from './pool/page-pool.js';
+import type { Evicted } from './pool/pool-stats.js';
+import { RecordOrder } from './pool/record-order.js';
+import { loadResident, noResident, type Resident } from './pool/resident.js';
+import { decodeRecord } from './record-codec.js';
+import { KeyNames, type LoadedNames, namesPin } from './scan/scan-index.js';
+import { Watches } from './watches.js';
+
+/** Options that a slot's state is made with. */
+export interface StateOptions {
+  readonly limits: BodyLimits;
+  /** Number of expiries in memory. It changes no result. */
+  readonly expiriesKept: number;
+  /** Whether the table is by range. */
+  readonly isByRange: boolean;
+  readonly groupId: number;
+}
+
+const DEFAULT_OPTIONS: StateOptions = {
+  limits: BODY_LIMITS,
+  expiriesKept: EXPIRIES_KEPT,
+  isByRange: false,
+  groupId: 0,
+};
+
+/** What one checkpoint writes of this state. */
+export interface FrozenState {
+  readonly stateId: number;
+  /** Ids of states that are garbage after this checkpoint. */
+  readonly abandonedStateIds: readonly number[];
+  readonly cachedRecords: DirtyRecords;
+  readonly pages: FrozenPages;
+  readonly internal: InternalChanges;
+}
+
+export class SlotState {
+  readonly pages = new PagePool();
+  readonly watches = new Watches();
+  readonly locks = new KeyLocks();
+  /** The part of the table's keys that it has. */
+  readonly own = new OwnKeys();
+  readonly longestLived = new LongestLived();
+  readonly order: RecordOrder;
+  readonly names: KeyNames;
+  readonly cachedRecords = new Map<string, CachedRecord>();
+  private dirty: DirtyRecords;
+  private frozen: FrozenState | undefined;
+  private abandoned: number[] = [];
+  expiry: ExpiryWindow;
+  /** False as long as no key of this replica has had an expiry: `expiry` is empty then. */
+  usesExpiry = false;
+  internal: InternalRecords;
+  private complete: boolean;
+  keys: number;
+  private recordsBytes = 0;
+  /** Changes whenever the engine's content may have changed, which invalidates loads under way. (Not the generation of a large key.) */
+  generation = 0;
+  /** Counts calls of `freeze`. Until it changes, the engine gets no change of this state that is applied later than now. */
+  freezes = 0;
+  readonly options: StateOptions;
+
+  constructor(
+    private readonly engine: Engine,
+    private readonly newStateId: () => number,
+    public stateId: number,
+    existing: { readonly keys: number } | undefined,
+    options: Partial<StateOptions> = {},
+  ) {
+    this.options = { ...DEFAULT_OPTIONS, ...options };
+    const { expiriesKept, isByRange, groupId } = this.options;
+    this.order = new RecordOrder(isByRange, groupId);
+    this.names = new KeyNames(isByRange);
+    this.dirty = new DirtyRecords(isByRange);
+    ({ expiry: this.expiry, internal: this.internal } = noResident(expiriesKept));
+    this.complete = existing === undefined || existing.keys === 0;
+    this.keys = existing?.keys ?? 0;
+  }
+
+  /** The positions of the keys that this state owns. It is empty once the slot has been merged into another. */
+  get range(): Interval {
+    const all = this.own.all ?? this.order.whole;
+    return this.own.mergeTarget?.hasAll ? { from: all.from, to: all.from } : all;
+  }
+
+  get dirtyBytes(): number {
+    const { frozen } = this;
+    return this.unfrozenBytes + (frozen === undefined ? 0 : frozen.cachedRecords.bytes + frozen.pages.bytes);
+  }
+
+  /** Bytes that the next freeze will take. A slot may have only so much to write. */
+  get unfrozenBytes(): number {
+    return this.dirty.bytes + this.pages.unfrozenBytes + this.internal.dirtyBytes;
+  }
+
+  get poolBytes(): number {
+    return this.recordsBytes + this.pages.bytes + this.names.bytes;
+  }
+
+  /** Whether every existing key has a cached record: then nothing needs to be loaded. */
+  get holdsAll(): boolean {
+    return this.complete;
+  }
+
+  get hasUnwritten(): boolean {
+    const isMoved = this.abandoned.length > 0;
+    return this.dirty.size > 0 || isMoved || this.pages.hasUnwritten || this.internal.hasUnwritten;
+  }
+
+  /** Loads the part that is always in memory. Called once, before anything else. */
+  async open(): Promise<void> {
+    this.keepResident(await loadResident(this.engine, this.stateId, this.options.expiriesKept));
+  }
+
+  /** State ids that the engine may still point to or hold, once this state is replaced. */
+  get leftBehind(): readonly number[] {
+    const { frozen } = this;
+    const ofFrozen = frozen === undefined ? [] : [...frozen.abandonedStateIds, frozen.stateId];
+    return [...new Set([...ofFrozen, ...this.abandoned, this.stateId])];
+  }
+
+  /** An id for a state that is empty at first. */
+  freshId(): number {
+    return this.newStateId();
+  }
+
+  /** Replaces the state: the engine has another one now, or an older one, and nothing in memory is valid any more. */
+  replace(stateId: number, keys: number, resident: Resident): void {
+    invariant(this.frozen === undefined, 'a frozen state is replaced', { stateId });
+    this.watches.clear();
+    this.forget();
+    this.abandoned = [];
+    this.stateId = stateId;
+    this.keys = keys;
+    this.complete = keys === 0;
+    this.keepResident(resident);
+  }
+
+  /** The cached record, `absent` where the key is known not to exist, undefined where only the engine knows. */
+  find(name: string): CachedRecord | 'absent' | undefined {
+    const cached = this.cachedRecords.get(name);
+    if (cached !== undefined) return cached.record === undefined ? 'absent' : cached;
+    return this.complete ? 'absent' : undefined;
+  }
+
+  /**
+   * Publishes a change. The key's presence must be known (see `find`). The key's former generation is retired, unless a key that the same
+   * run wrote still has it: then it is in `kept`.
+   */
+  publish(name: string, record: KeyRecord | undefined, kept: ReadonlySet<string> = NO_NAMES): void {
+    const before = this.cachedRecords.get(name);
+    invariant(before !== undefined || this.complete, 'published over an unknown record', { name });
+    if (before?.record === undefined && record === undefined) return;
+    if (this.watches.readers.isInUse) this.watches.readers.changed(name);
+    const generation = generationOf(before?.record);
+    if (generation && !kept.has(generation.name)) this.pages.retire(generation);
+    const own = record && keep(record);
+    const cached = this.order.record(before?.name ?? name, own, before?.storedExpireAtMs, before);
+    this.keys += (record === undefined ? 0 : 1) - (before?.record === undefined ? 0 : 1);
+    this.longestLived.changed(cached.name, record);
+    const dueMs = dueOf(record);
+    if (dueMs !== undefined) {
+      this.usesExpiry = true;
+      this.expiry.added({ expireAtMs: dueMs, name });
+    }
+    this.recordsBytes += cachedBytes(cached) - (before ? cachedBytes(before) : 0);
+    this.cachedRecords.set(name, cached);
+    this.dirty.put(cached, before);
+    if (this.names.bytes > 0) this.names.changed(cached, before);
+    this.own.survey?.changed(before, cached);
+    this.order.written?.saw(name);
+  }
+
+  /** Removes every key at once; the data on disk is removed later. */
+  clear(): void {
+    this.abandoned.push(this.stateId);
+    this.stateId = this.newStateId();
+    this.watches.emptied((name) => this.find(name) === 'absent');
+    this.forget();
+    this.keys = 0;
+    this.complete = true;
+    this.expiry.clear();
+    this.longestLived.clear();
+    this.internal.moved();
+  }
+
+  /** Whether the key still has this expiry. For a locked key the entry counts as stale: it is added again when the lock is released. */
+  judgeDue = ({ name, expireAtMs }: Due): DueVerdict => {
+    if (this.locks.isHeld(name)) return 'stale';
+    const cached = this.cachedRecords.get(name);
+    if (cached === undefined) return this.complete ? 'stale' : 'unknown';
+    return dueOf(cached.record) === expireAtMs ? 'due' : 'stale';
+  };
+
+  /** Brings records into memory; a key that got a cached record meanwhile keeps it. */
+  async load(keys: readonly Buffer[]): Promise<void> {
+    const stateId = this.stateId;
+    const generation = this.generation;
+    const missing = keys.filter((key) => !this.cachedRecords.has(nameOf(key)));
+    const engineKeys = missing.map((key) => recordKey(stateId, this.order.placeOf(key), key));
+    const values = await this.engine.getMany(engineKeys);
+    // A checkpoint ended or the state was replaced meanwhile: what was read may be older than a record that was written and evicted since.
+    if (stateId !== this.stateId || generation !== this.generation) return;
+    missing.forEach((key, i) => {
+      const name = nameOf(key);
+      if (this.cachedRecords.has(name)) return;
+      const record = values[i] && decodeRecord(values[i]);
+      this.install(name, record && keep(record), dueOf(record));
+    });
+  }
+
+  /** Like `load`, for pages; returns how many bytes were added. */
+  loadPages(needs: readonly PageOfGeneration[]): Promise<number> {
+    const { stateId, generation } = this;
+    const still = (): boolean => stateId === this.stateId && generation === this.generation;
+    return this.pages.load(this.engine, stateId, needs, still);
+  }
+
+  /** Brings the next part of the expiry index into memory. */
+  async loadExpiries(): Promise<void> {
+    const { stateId, generation, expiry } = this;
+    const { horizon } = expiry;
+    if (horizon === undefined) return;
+    const { part, next } = await readExpiries(this.engine, stateId, horizon, expiry.kept);
+    // A checkpoint that ended meanwhile may have written expiries that `part` lacks. And if the horizon has moved, another part is needed.
+    if (stateId !== this.stateId || generation !== this.generation || horizon !== expiry.horizon) return;
+    expiry.extend(part, next, this.unwrittenExpiries());
+  }
+
+  private *unwrittenExpiries(): Iterable<Due> {
+    for (const { name, record } of this.unwritten()) {
+      const dueMs = dueOf(record);
+      if (dueMs !== undefined) yield { expireAtMs: dueMs, name };
+    }
+  }
+
+  /** Freezes everything dirty, to be written by one checkpoint. */
+  freeze(): FrozenState {
+    invariant(this.frozen === undefined, 'two freezes of one state');
+    this.freezes++;
+    const { stateId, abandoned: abandonedStateIds, dirty: cachedRecords } = this;
+    const internal = this.internal.freeze();
+    this.frozen = { stateId, abandonedStateIds, cachedRecords, pages: this.pages.freeze(), internal };
+    this.dirty = new DirtyRecords(this.order.isByRange);
+    this.abandoned = [];
+    return this.frozen;
+  }
+
+  /** Drops the frozen changes, as another state replaces this one. */
+  dropFrozen(): void {
+    this.frozen = undefined;
+    this.pages.dropFrozen();
+  }
+
+  /** Called when the frozen changes are in the engine, synced. */
+  thaw(): void {
+    const { frozen } = this;
+    invariant(frozen !== undefined, 'thaw without freeze');
+    this.frozen = undefined;
+    this.generation++;
+    this.pages.thaw();
+    if (frozen.stateId !== this.stateId) return;
+    for (const written of frozen.cachedRecords) {
+      // Most writes change no expiry, and then the lookup would change nothing.
+      if (written.record !== undefined && written.storedExpireAtMs === dueOf(written.record)) continue;
+      const current = this.cachedRecords.get(written.name);
+      if (current === undefined) continue;
+      current.storedExpireAtMs = dueOf(written.record);
+      // Removed keys are forgotten when their absence is known anyway.
+      if (current === written && written.record === undefined && this.complete) this.drop(current);
+    }
+  }
+
+  /** Drops names, clean cached records and pages, each in proportion, until the pool holds at most `bytes` or `most` are dropped. */
+  evict(bytes: number, pinned: Pinned = NO_NAMES, most = Number.POSITIVE_INFINITY): Evicted {
+    if (this.poolBytes <= bytes) return { records: 0, pages: 0, isCut: false };
+    const pagesBytes = Math.floor((this.pages.bytes * bytes) / this.poolBytes);
+    this.names.evict(Math.floor((this.names.bytes * bytes) / this.poolBytes), pinned);
+    const { pages, isCut } = this.pages.evict(pagesBytes, pinned, most);
+    let records = 0;
+    let left = isCut ? 0 : this.cachedRecords.size;
+    for (const cached of this.cachedRecords.values()) {
+      // Stop when no clean record is left: otherwise every load would search all records in vain.
+      const clean = this.recordsBytes - this.unwrittenRecordBytes;
+      if (this.poolBytes <= bytes || pages + records >= most || clean <= 0 || left-- === 0) break;
+      if (pinned.has(cached.name) || this.dirty.has(cached) || this.frozen?.cachedRecords.has(cached)) {
+        // Move it to the end of the map, so that the next search doesn't meet it again.
+        this.cachedRecords.delete(cached.name);
+        this.cachedRecords.set(cached.name, cached);
+        continue;
+      }
+      this.drop(cached);
+      records++;
+      if (cached.record !== undefined) this.complete = false;
+    }
+    return { records, pages, isCut: isCut || pages + records >= most };
+  }
+
+  private get unwrittenRecordBytes(): number {
+    return this.dirty.bytes + (this.frozen?.cachedRecords.bytes ?? 0);
+  }
+
+  /** Every cached record that the engine does not hold yet, in its newest version, roughly from one position to another. */
+  *unwritten(from?: ScanPosition, to?: ScanPosition): Iterable<CachedRecord> {
+    if (this.frozen?.stateId === this.stateId) {
+      for (const cached of this.frozen.cachedRecords.between(from, to))
+        if (this.cachedRecords.get(cached.name) === cached) yield cached;
+    }
+    yield* this.dirty.between(from, to);
+  }
+
+  /** The names of the internal records that the engine may not hold as they are now. */
+  unwrittenInternalNames(): readonly string[] {
+    return [...(this.frozen?.internal.keys() ?? []), ...this.internal.dirtyNames];
+  }
+
+  /** Ends a walk early enough to include only about `count` unwritten records: merging them with the engine's rows takes time, too. */
+  endOfUnwritten(count: number, { from, to }: Walk): ScanPosition | undefined {
+    const ends = [this.dirty, this.frozen?.cachedRecords].map((one) => one?.positionBehind(count, from));
+    return ends.reduce(
+      (end, other) => (end === undefined || (other && isBefore(other, end)) ? other : end),
+      to,
+    );
+  }
+
+  /** Adds loaded names. `walk` is the walk that lacked them. */
+  addNames(loaded: LoadedNames, walk: Walk): void {
+    this.names.add(loaded, namesPin(walk), this.unwritten(loaded.from, loaded.to));
+  }
+
+  private keepResident({ expiry, internal }: Resident): void {
+    this.expiry = expiry;
+    this.usesExpiry ||= expiry.nextMs !== Number.POSITIVE_INFINITY;
+    this.internal = internal;
+    this.own.read(internal);
+    this.locks.restart(internal);
+  }
+
+  private forget(): void {
+    this.own.survey?.end();
+    this.cachedRecords.clear();
+    this.dirty = new DirtyRecords(this.order.isByRange);
+    this.recordsBytes = 0;
+    this.names.forget();
+    this.pages.forget();
+    this.generation++;
+  }
+
+  private install(name: string, record: KeptRecord | undefined, stored: number | undefined): void {
+    if (this.complete && record === undefined) return;
+    const cached = this.order.record(name, record, stored);
+    this.cachedRecords.set(name, cached);
+    this.recordsBytes += cachedBytes(cached);
+  }
+
+  private drop(cached: CachedRecord): void {
+    if (this.dirty.has(cached))
+      invariant(false, 'a record is dropped that is not written', { name: cached.name });
+    this.cachedRecords.delete(cached.name);
+    this.recordsBytes -= cachedBytes(cached);
+  }
+}
+
+const NO_NAMES: ReadonlySet<string> = new Set();

@@ -1,0 +1,161 @@
+/**
+ * Encodes a collection's body, and the description of a long string, inside their key's record.
+ *
+ *   inline  u8 0 | varint count | per pair or item: varint length, bytes [, varint length, bytes]
+ *   paged   u8 1 | varint index | varint ordinal | u16 home | varint trees | per tree: varint page, height, count, next page
+ *   inline, with expiries of fields   u8 2 | varint first | varint last, or 0 | three times: varint count | per pair ...
+ *   paged, with expiries of fields    u8 3 | varint first | varint last, or 0 | as paged, without its u8
+ *   pair    key and value: `hash32 | name` and the value; of a set the key alone; of a sorted set the score as the value; of a stream
+ *           a row (commands/streams/storage-format.ts)
+ *   string  varint index | varint ordinal | u16 home | varint bytes | varint bytes a page
+ *   bytes   of a module's value: u8 4 | a string of them, or u8 5 | varint index ... as of a string
+ *   home    in a table by range a name, as position.ts writes it
+ *
+ * A sorted set's second tree is not stored while the set is inline: it is rebuilt from the first.
+ */
+import { type ByteReader, type ByteWriter, FormatError } from '../../../util/bytes.js';
+import { decodeList } from '../../model/list-codec.js';
+import { decodePosition, encodePosition } from '../../model/position.js';
+import {
+  type Body,
+  type BodyKind,
+  type FieldTimes,
+  type Generation,
+  generationOfNumbers,
+  type InlinePairs,
+  inlinePairs,
+  type LongString,
+  type PagedBody,
+  type RowsKind,
+} from '../../model/value-body.js';
+
+const INLINE = 0;
+const PAGED = 1;
+const INLINE_EXPIRING = 2;
+const PAGED_EXPIRING = 3;
+const SHORT_BYTES = 4;
+const LONG_BYTES = 5;
+
+export function encodeBody(out: ByteWriter, kind: BodyKind, body: Body): void {
+  if (body.form === 'paged') return encodePaged(out, body);
+  if (body.form === 'expiring') {
+    encodeTimes(out.u8(INLINE_EXPIRING), body.times);
+    for (const pairs of [body.members, body.expiries, body.deaths]) encodePairs(out, pairs, true);
+    return;
+  }
+  out.u8(INLINE);
+  if (body.form === 'items') {
+    out.varint(body.list.items.length);
+    for (const item of body.list.items) out.latin1(item);
+    return;
+  }
+  encodePairs(out, body.members, kind !== 'set');
+}
+
+function encodePairs(out: ByteWriter, { keys, values }: InlinePairs, hasValues: boolean): void {
+  out.varint(keys.length);
+  for (let i = 0; i < keys.length; i++) {
+    out.latin1(keys[i]!);
+    if (hasValues) out.latin1(values[i]!);
+  }
+}
+
+export function encodeBytes(out: ByteWriter, bytes: string | LongString): void {
+  if (typeof bytes === 'string') out.u8(SHORT_BYTES).latin1(bytes);
+  else encodeLongString(out.u8(LONG_BYTES), bytes);
+}
+
+/** Decodes what follows a record's head: a body of rows, or a byte array. */
+export function decodeBeside(
+  input: ByteReader,
+  kind: RowsKind,
+): { body: Body } | { bytes: string | LongString } {
+  const form = input.u8();
+  if (form === SHORT_BYTES) return { bytes: input.latin1() };
+  if (form === LONG_BYTES) return { bytes: decodeLongString(input) };
+  return { body: decodeForm(form, input, kind) };
+}
+
+export function decodeBody(input: ByteReader, kind: BodyKind): Body {
+  return decodeForm(input.u8(), input, kind);
+}
+
+function decodeForm(form: number, input: ByteReader, kind: BodyKind): Body {
+  if (form === PAGED) return decodePaged(input, undefined);
+  if (form === PAGED_EXPIRING) return decodePaged(input, decodeTimes(input));
+  if (form === INLINE_EXPIRING) {
+    const times = decodeTimes(input);
+    const [members, expiries, deaths] = [
+      decodePairs(input, true),
+      decodePairs(input, true),
+      decodePairs(input, true),
+    ];
+    return { form: 'expiring', members, expiries, deaths, times };
+  }
+  if (form !== INLINE) throw new FormatError(`body form ${form}`);
+  if (kind === 'list') {
+    const items = decodeList(input, () => input.latin1());
+    return { form: 'items', list: { items, bytes: items.reduce((sum, item) => sum + item.length, 0) } };
+  }
+  const members = decodePairs(input, kind !== 'set');
+  return kind === 'zset' ? { form: 'sorted', members, scores: undefined } : { form: 'pairs', members };
+}
+
+function decodePairs(input: ByteReader, hasValues: boolean): InlinePairs {
+  const values: string[] = [];
+  const keys = decodeList(input, () => {
+    const key = input.latin1();
+    values.push(hasValues ? input.latin1() : '');
+    return key;
+  });
+  return inlinePairs(keys, values);
+}
+
+function encodeTimes(out: ByteWriter, { firstMs, lastMs }: FieldTimes): void {
+  out.varint(firstMs).varint(lastMs ?? 0);
+}
+
+function decodeTimes(input: ByteReader): FieldTimes {
+  return { firstMs: input.varint(), lastMs: input.varint() || undefined };
+}
+
+function encodePaged(out: ByteWriter, { generation, roots, times }: PagedBody): void {
+  if (times === undefined) out.u8(PAGED);
+  else encodeTimes(out.u8(PAGED_EXPIRING), times);
+  encodeGeneration(out, generation);
+  out.varint(roots.length);
+  for (const { page, height, count, nextPage } of roots) {
+    out.varint(page).varint(height).varint(count).varint(nextPage);
+  }
+}
+
+function decodePaged(input: ByteReader, times: FieldTimes | undefined): PagedBody {
+  const generation = decodeGeneration(input);
+  const roots = decodeList(input, () => {
+    return { page: input.varint(), height: input.varint(), count: input.varint(), nextPage: input.varint() };
+  });
+  return { form: 'paged', generation, roots, times };
+}
+
+export function encodeLongString(out: ByteWriter, { generation, bytes, chunkBytes }: LongString): void {
+  encodeGeneration(out, generation);
+  out.varint(bytes).varint(chunkBytes);
+}
+
+export function decodeLongString(input: ByteReader): LongString {
+  const generation = decodeGeneration(input);
+  const bytes = input.varint();
+  const chunkBytes = input.varint();
+  input.end();
+  if (chunkBytes === 0) throw new FormatError('pages of no bytes');
+  return { form: 'chunks', generation, bytes, chunkBytes };
+}
+
+function encodeGeneration(out: ByteWriter, { index, ordinal, home }: Generation): void {
+  out.varint(index).varint(ordinal);
+  encodePosition(out, home);
+}
+
+function decodeGeneration(input: ByteReader): Generation {
+  return generationOfNumbers(input.varint(), input.varint(), decodePosition(input));
+}

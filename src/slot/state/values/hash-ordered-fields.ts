@@ -1,0 +1,158 @@
+/**
+ * Names of fields and members, kept in hash order: `u32 hash32 | name`.
+ *
+ * So a walk's cursor is a position in hash order, as SCAN's is: it means the same on every replica and survives any change in
+ * between. And a tree's separators are short, however long the names' common beginnings.
+ */
+
+import { hash32 } from '../../model/key-encoding.js';
+import type {
+  Change,
+  EditableFields,
+  EditableOrdered,
+  FieldPage,
+  Fields,
+  Ordered,
+  Pair,
+} from '../../model/value-handles.js';
+import { lastOfEach } from '../../tree/key-sort.js';
+
+const HASH_BYTES = 4;
+
+export function fieldKey(name: Buffer): Buffer {
+  const out = Buffer.allocUnsafe(HASH_BYTES + name.length);
+  out.writeUInt32BE(hash32(name), 0);
+  name.copy(out, HASH_BYTES);
+  return out;
+}
+
+/** A member's key in the order of scores: `score | name`, with one character for each byte. */
+export function scoreKey(memberKey: string, score: string): string {
+  return score + memberKey.slice(HASH_BYTES);
+}
+
+function named({ key, value }: Pair): Pair {
+  return { key: key.subarray(HASH_BYTES), value };
+}
+
+export class HashOrder implements Fields {
+  constructor(private readonly pairs: Ordered) {}
+
+  get count(): number {
+    return this.pairs.count;
+  }
+
+  get(name: Buffer): Buffer | undefined {
+    return this.pairs.get(fieldKey(name));
+  }
+
+  getAll(names: readonly Buffer[]): readonly (Buffer | undefined)[] {
+    return this.pairs.getAll(names.map(fieldKey));
+  }
+
+  atAll(ranks: readonly number[]): Pair[] {
+    this.pairs.prefetchRanks(ranks);
+    return ranks.map((rank) => named(this.pairs.at(rank)!));
+  }
+
+  *all(): Iterable<Pair> {
+    for (const pair of this.pairs.from(0, 'up', this.pairs.count)) yield named(pair);
+  }
+
+  kept(): Iterable<Pair> {
+    return this.pairs.from(0, 'up', this.pairs.count);
+  }
+
+  expiries(names: readonly Buffer[]): readonly (number | undefined)[] {
+    return names.map(() => undefined);
+  }
+
+  get nextDeathMs(): number | undefined {
+    return undefined;
+  }
+
+  /** All pairs from `rank` on. Only the first `soon` are loaded ahead, since most readers stop there. */
+  private *upwards(rank: number, soon: number): Iterable<Pair> {
+    yield* this.pairs.from(rank, 'up', soon);
+    yield* this.pairs.from(rank + soon, 'up');
+  }
+
+  scan(position: number, count: number): FieldPage {
+    const start = Buffer.allocUnsafe(HASH_BYTES);
+    start.writeUInt32BE(position);
+    const pairs: Pair[] = [];
+    let previous = -1;
+    for (const pair of this.upwards(this.pairs.below(start), count + 1)) {
+      const hash = pair.key.readUInt32BE(0);
+      if (pairs.length >= count && hash !== previous) return { pairs, next: hash };
+      previous = hash;
+      pairs.push(named(pair));
+    }
+    return { pairs, next: undefined };
+  }
+}
+
+/** For a set, a sorted set, or a hash without expiries. */
+export class EditableHashOrder extends HashOrder implements Omit<EditableFields, 'expire'> {
+  constructor(private readonly editable: EditableOrdered) {
+    super(editable);
+  }
+
+  put(name: Buffer, value: Buffer): Buffer | undefined {
+    return this.editable.put(fieldKey(name), value);
+  }
+
+  delete(name: Buffer): Buffer | undefined {
+    return this.editable.delete(fieldKey(name));
+  }
+
+  putAll(pairs: readonly Pair[]): number {
+    const [first] = pairs;
+    if (pairs.length === 1) return this.put(first!.key, first!.value) === undefined ? 1 : 0;
+    return this.replace(pairs).filter((before) => before === undefined).length;
+  }
+
+  putKept(members: readonly Pair[]): number {
+    const sorted = lastOfEach(members);
+    if (sorted.length === 1) return this.editable.put(sorted[0]!.key, sorted[0]!.value) === undefined ? 1 : 0;
+    return this.editable.change(sorted).filter((before) => before === undefined).length;
+  }
+
+  deleteAll(names: readonly Buffer[]): number {
+    if (names.length === 1) return this.delete(names[0]!) === undefined ? 0 : 1;
+    return this.replace(removals(names)).filter((before) => before !== undefined).length;
+  }
+
+  /** Like `change`, for callers that need no names: a Buffer for each costs as much as the change. */
+  protected replace(changes: readonly Change[]): readonly (Buffer | undefined)[] {
+    return this.editable.change(inHashOrder(changes));
+  }
+
+  /** Changes many fields in one pass. Of several changes to one name the last counts. Returns each name once. */
+  change(changes: readonly Change[]): readonly ChangedField[] {
+    return this.changeKept(inHashOrder(changes));
+  }
+
+  /** Like `change`, for names in their stored form: sorted, each once. */
+  changeKept(sorted: readonly Change[]): readonly ChangedField[] {
+    const before = this.editable.change(sorted);
+    return sorted.map(({ key, value }, i) => {
+      return { name: key.subarray(HASH_BYTES), before: before[i], after: value };
+    });
+  }
+}
+
+function inHashOrder(changes: readonly Change[]): readonly Change[] {
+  return lastOfEach(changes.map(({ key, value }) => ({ key: fieldKey(key), value })));
+}
+
+/** The values that a name had and has. */
+export interface ChangedField {
+  readonly name: Buffer;
+  readonly before: Buffer | undefined;
+  readonly after: Buffer | undefined;
+}
+
+export function removals(keys: readonly Buffer[]): Change[] {
+  return keys.map((key) => ({ key, value: undefined }));
+}

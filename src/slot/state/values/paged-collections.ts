@@ -1,0 +1,235 @@
+/**
+ * Large collections: the handles of value-handles.ts over trees of pages.
+ *
+ * A run sees pages through its host, which knows what the run has changed and what memory lacks. The trees of one body share the
+ * numbers of its pages.
+ */
+
+import type { BodyLimits, Generation } from '../../model/value-body.js';
+import type { Change, Direction, EditableItems, EditableOrdered, Pair } from '../../model/value-handles.js';
+import { orderOf } from '../../tree/key-sort.js';
+import { OrderedTree } from '../../tree/ordered-tree.js';
+import { PositionalTree } from '../../tree/positional-tree.js';
+import {
+  aimAtRank,
+  descend,
+  type PageNumber,
+  type Pages,
+  type TreePage,
+  type TreeRoot,
+} from '../../tree/tree.js';
+import type { PageOfGeneration } from '../pool/page-pool.js';
+
+/** Pages as a run sees them. */
+export interface PageReader {
+  readonly limits: BodyLimits;
+  /** Throws PageFault when the page isn't in memory. */
+  readPage(at: PageOfGeneration): TreePage;
+  /** Whether all pages of the generation are in memory: then there is nothing to load ahead. */
+  holdsAll(generation: Generation): boolean;
+  /** Throws PageFault for all of these pages that memory lacks. */
+  prefetchPages(generation: Generation, pages: readonly PageNumber[]): void;
+  /** Announces a long read. Throws PageFault when peers have to be informed first. */
+  willRead(entries: number): void;
+}
+
+export interface PageHandle extends PageReader {
+  /** undefined frees the page. `newFrom`: the body that is edited had no page of this number, or above. */
+  writePage(at: PageOfGeneration, content: TreePage | undefined, newFrom: PageNumber): void;
+  /** A generation for a key that has become large. */
+  newGeneration(key: Buffer): Generation;
+}
+
+/** Shorter reads are not loaded ahead. */
+const READ_AHEAD_ENTRIES_MIN = 64;
+
+/** Up to this many keys are looked up one by one if all pages are in memory: that takes less time than sorting them. */
+const FEW_KEYS = 8;
+
+/** The pages of one generation. */
+export class PagesOfGeneration implements Pages {
+  /** Whether anything was written or freed. */
+  changed = false;
+  private nextPage: PageNumber;
+  private readonly newFrom: PageNumber;
+
+  constructor(
+    private readonly host: PageReader | PageHandle,
+    private readonly generation: Generation,
+    roots: readonly TreeRoot[],
+  ) {
+    this.newFrom = roots.reduce((next, root) => Math.max(next, root.nextPage), 1);
+    this.nextPage = this.newFrom;
+  }
+
+  read(page: PageNumber): TreePage {
+    return this.host.readPage({ generation: this.generation, page });
+  }
+
+  get allInMemory(): boolean {
+    return this.host.holdsAll(this.generation);
+  }
+
+  prefetch(pages: readonly PageNumber[]): void {
+    if (!this.allInMemory) this.host.prefetchPages(this.generation, pages);
+  }
+
+  willRead(entries: number): void {
+    this.host.willRead(entries);
+  }
+
+  write(page: PageNumber, content: TreePage): void {
+    this.put(page, content);
+  }
+
+  allocate(): PageNumber {
+    return this.nextPage++;
+  }
+
+  free(page: PageNumber): void {
+    this.put(page, undefined);
+  }
+
+  private put(page: PageNumber, content: TreePage | undefined): void {
+    this.changed = true;
+    (this.host as PageHandle).writePage({ generation: this.generation, page }, content, this.newFrom);
+  }
+}
+
+export class PagedOrdered implements EditableOrdered {
+  private readonly tree: OrderedTree;
+
+  constructor(
+    private readonly pages: PagesOfGeneration,
+    root: TreeRoot,
+    pageBytesTarget: number,
+  ) {
+    this.tree = new OrderedTree(pages, root, pageBytesTarget);
+  }
+
+  get root(): TreeRoot {
+    return this.tree.root;
+  }
+
+  get count(): number {
+    return this.tree.count;
+  }
+
+  get(key: Buffer): Buffer | undefined {
+    return this.tree.get(key);
+  }
+
+  getAll(keys: readonly Buffer[]): readonly (Buffer | undefined)[] {
+    if (keys.length <= FEW_KEYS && this.pages.allInMemory) return keys.map((key) => this.tree.get(key));
+    const order = orderOf(keys);
+    const values: (Buffer | undefined)[] = keys.map(() => undefined);
+    this.tree.getAll(order.map((at) => keys[at]!)).forEach((value, i) => {
+      values[order[i]!] = value;
+    });
+    return values;
+  }
+
+  at(rank: number): Pair | undefined {
+    return this.tree.at(rank);
+  }
+
+  below(key: Buffer): number {
+    return this.tree.rank(key).rank;
+  }
+
+  from(rank: number, direction: Direction, most = Number.POSITIVE_INFINITY): Iterable<Pair> {
+    const { from, to } = rangeOf(rank, direction, most, this.count);
+    if (isLong(most)) this.tree.readAhead(from, to);
+    return direction === 'up' ? this.tree.ascend(from, to) : this.tree.descend(from, to);
+  }
+
+  prefetchRanks(ranks: readonly number[]): void {
+    if (!this.pages.allInMemory) descend(this.pages, this.root, ranks.map(aimAtRank));
+  }
+
+  put(key: Buffer, value: Buffer): Buffer | undefined {
+    return this.tree.put(key, value);
+  }
+
+  delete(key: Buffer): Buffer | undefined {
+    return this.tree.delete(key);
+  }
+
+  change(changes: readonly Change[]): readonly (Buffer | undefined)[] {
+    return this.tree.change(changes);
+  }
+
+  deleteRange(from: number, to: number): void {
+    this.tree.deleteRange(from, to);
+  }
+
+  /** Fills an empty tree with keys and values that are in order. */
+  build(texts: readonly string[]): void {
+    this.tree.build(texts);
+  }
+}
+
+export class PagedItems implements EditableItems {
+  private readonly tree: PositionalTree;
+
+  constructor(pages: Pages, root: TreeRoot, pageBytesTarget: number) {
+    this.tree = new PositionalTree(pages, root, pageBytesTarget);
+  }
+
+  get root(): TreeRoot {
+    return this.tree.root;
+  }
+
+  get count(): number {
+    return this.tree.count;
+  }
+
+  at(rank: number): Buffer | undefined {
+    return this.tree.at(rank);
+  }
+
+  from(rank: number, direction: Direction, most = Number.POSITIVE_INFINITY): Iterable<Buffer> {
+    const { from, to } = rangeOf(rank, direction, most, this.count);
+    if (isLong(most)) this.tree.readAhead(from, to);
+    return direction === 'up' ? this.tree.ascend(from, to) : this.tree.descend(from, to);
+  }
+
+  ranksOf(item: Buffer, rank: number, direction: Direction, most = this.count): Iterable<number> {
+    const { from, to } = rangeOf(rank, direction, most, this.count);
+    return this.tree.ranksOf(item, from, to, direction === 'up' ? 1 : -1);
+  }
+
+  set(rank: number, item: Buffer): void {
+    this.tree.setAt(rank, item);
+  }
+
+  insert(rank: number, items: readonly Buffer[]): void {
+    this.tree.insertAt(rank, items);
+  }
+
+  deleteRange(from: number, to: number): void {
+    this.tree.deleteRange(from, to);
+  }
+
+  build(texts: readonly string[]): void {
+    this.tree.build(texts);
+  }
+}
+
+/** Whether the read is long enough to load all of its pages at once. */
+function isLong(most: number): boolean {
+  return most > READ_AHEAD_ENTRIES_MIN && most < Number.POSITIVE_INFINITY;
+}
+
+/** The ranks that are read, in either direction, as [from, to). */
+function rangeOf(
+  rank: number,
+  direction: Direction,
+  most: number,
+  count: number,
+): { readonly from: number; readonly to: number } {
+  if (rank < 0 || rank >= count) return { from: 0, to: 0 };
+  return direction === 'up'
+    ? { from: rank, to: Math.min(count, rank + most) }
+    : { from: Math.max(0, rank + 1 - most), to: rank + 1 };
+}

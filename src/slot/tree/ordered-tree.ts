@@ -1,0 +1,160 @@
+/**
+ * A tree of keys in bytewise order, each with a value: hash, set, sorted set, stream.
+ *
+ * An instance serves one run of a command; the caller stores `root` in the key's record. Bytes passed in are copied; those returned never
+ * change. Ranks are from 0, ranges of ranks exclude their end; an iteration must not continue after a change.
+ */
+import { invariant } from '../../util/assert.js';
+import { changeKeys, type KeyChange, valuesOf } from './batch.js';
+import { type ByteList, stringAt } from './byte-list.js';
+import { CountedTree } from './counted-tree.js';
+import { appendAll, replaceRow } from './mutations.js';
+import { holdsKey } from './page.js';
+import { entriesOf } from './range-scan.js';
+import {
+  aimAtKey,
+  aimAtRank,
+  descend,
+  leafOf,
+  type Pages,
+  type Path,
+  pathTo,
+  rankOf,
+  type Step,
+  type TreeRoot,
+} from './tree.js';
+
+export interface TreeEntry {
+  readonly key: Buffer;
+  readonly value: Buffer;
+}
+
+/** How many keys sort before a key, and whether the tree has that key. */
+export interface KeyRank {
+  readonly rank: number;
+  readonly found: boolean;
+}
+
+export class OrderedTree extends CountedTree {
+  constructor(pages: Pages, root: TreeRoot, pageBytesTarget?: number) {
+    super(pages, root, 2, pageBytesTarget);
+  }
+
+  get(key: Buffer): Buffer | undefined {
+    const path = this.pathTo(key);
+    return holdsAtEnd(path, key) ? valueAt(path) : undefined;
+  }
+
+  /** Returns the key's previous value. */
+  put(key: Buffer, value: Buffer): Buffer | undefined {
+    const path = this.pathTo(key);
+    const before = holdsAtEnd(path, key) ? valueAt(path) : undefined;
+    if (before?.equals(value)) return before;
+    this.root = replaceRow(this.pages, this.shape, this.root, path, before ? 1 : 0, [key, value]);
+    return before;
+  }
+
+  /** Returns the key's previous value. */
+  delete(key: Buffer): Buffer | undefined {
+    const path = this.pathTo(key);
+    if (!holdsAtEnd(path, key)) return undefined;
+    this.root = replaceRow(this.pages, this.shape, this.root, path, 1, []);
+    return valueAt(path);
+  }
+
+  /** The values of these keys, which are in order. */
+  getAll(keys: readonly Buffer[]): (Buffer | undefined)[] {
+    return valuesOf(this.pages, this.root, keys);
+  }
+
+  /** Changes many keys in one pass. `changes` are in the order of their keys, each key once. Returns the former values. */
+  change(changes: readonly KeyChange[]): readonly (Buffer | undefined)[] {
+    const { root, before } = changeKeys(this.pages, this.shape, this.root, changes);
+    this.root = root;
+    return before;
+  }
+
+  rank(key: Buffer): KeyRank {
+    return keyRank(this.pathTo(key), key);
+  }
+
+  at(rank: number): TreeEntry | undefined {
+    if (rank < 0 || rank >= this.count) return undefined;
+    const path = pathTo(this.pages, this.root, aimAtRank(rank));
+    return entryAt(leafOf(path).strings, path.at(-1)!.row);
+  }
+
+  /** The number of keys at or above `low` and below `high`. */
+  countBetween(low: Buffer, high: Buffer): number {
+    const [from, to] = this.ranks([low, high]) as [KeyRank, KeyRank];
+    return Math.max(0, to.rank - from.rank);
+  }
+
+  /** The ranks of these keys. What memory lacks is loaded together. */
+  ranks(keys: readonly Buffer[]): KeyRank[] {
+    return this.pathsTo(keys).map((path, i) => keyRank(path, keys[i]!));
+  }
+
+  /** Loads what a run will need of these keys, together. */
+  prefetch(keys: readonly Buffer[]): void {
+    this.pathsTo(keys);
+  }
+
+  ascend(from = 0, to = this.count): Generator<TreeEntry> {
+    return entriesOf(this.pages, this, from, to, 1, entryAt);
+  }
+
+  /** Entries from the one before `to` down to the one at `from`. */
+  descend(from = 0, to = this.count): Generator<TreeEntry> {
+    return entriesOf(this.pages, this, from, to, -1, entryAt);
+  }
+
+  /** Entries from the first key at or above `key` on. */
+  *ascendFrom(key: Buffer): Generator<TreeEntry> {
+    yield* this.ascend(this.rank(key).rank);
+  }
+
+  /** Entries from the last key at or below `key` down. */
+  *descendFrom(key: Buffer): Generator<TreeEntry> {
+    const { rank, found } = this.rank(key);
+    yield* this.descend(0, found ? rank + 1 : rank);
+  }
+
+  /** Appends sorted entries, all above the present ones: the quick way to build a tree, which gets full pages. */
+  append(entries: Iterable<TreeEntry>): void {
+    this.root = appendAll(this.pages, this.shape, this.root, this.rowsInOrder(entries));
+  }
+
+  private *rowsInOrder(entries: Iterable<TreeEntry>): Generator<readonly Buffer[]> {
+    let last = this.at(this.count - 1)?.key;
+    for (const { key, value } of entries) {
+      invariant(last === undefined || Buffer.compare(last, key) < 0, 'appended out of order');
+      last = key;
+      yield [key, value];
+    }
+  }
+
+  private pathTo(key: Buffer): Step[] {
+    return pathTo(this.pages, this.root, aimAtKey(key));
+  }
+
+  private pathsTo(keys: readonly Buffer[]): Step[][] {
+    return descend(this.pages, this.root, keys.map(aimAtKey));
+  }
+}
+
+function holdsAtEnd(path: Path, key: Buffer): boolean {
+  return path.length > 0 && holdsKey(leafOf(path), path.at(-1)!.row, key);
+}
+
+function valueAt(path: Path): Buffer {
+  return stringAt(leafOf(path).strings, 2 * path.at(-1)!.row + 1);
+}
+
+function entryAt(strings: ByteList, row: number): TreeEntry {
+  return { key: stringAt(strings, 2 * row), value: stringAt(strings, 2 * row + 1) };
+}
+
+function keyRank(path: Path, key: Buffer): KeyRank {
+  return { rank: rankOf(path), found: holdsAtEnd(path, key) };
+}
